@@ -47,16 +47,18 @@ def keep(workspace: Path) -> Path:
     """Write the scores of a workspace's clips and its parameter counts; return the file.
 
     Raises:
-        VSRError: the workspace is not that of a shipped study `claims_*`, trained other networks
-            than the study does, or has a claim without a result.
+        VSRError: the workspace is not that of a shipped study `claims_*`, trained or tested
+            otherwise than the study does, or has a claim without a result.
     """
     loaded = params.load(workspace / "params.yaml")
     names = [name for name in loaded.suites if name in studies.shipped()]
     if len(names) != 1 or not names[0].startswith("claims_"):
         raise VSRError(f"{workspace} is not the workspace of one study claims_*: give another.")
     study = _shipped(names[0])
-    if loaded.claims != study.claims or any(
-        controls.settings(loaded, name) != controls.settings(study, name) for name in study.tested
+    if (
+        loaded.claims != study.claims
+        or any(loaded.tests.corpora.get(name) != test for name, test in study.tests.corpora.items())
+        or any(controls.settings(loaded, n) != controls.settings(study, n) for n in study.tested)
     ):
         raise VSRError(f"{workspace} differs from the study {names[0]}: undo the edits.")
     cells = results.load(workspace / "results")

@@ -43,10 +43,11 @@ def checked(made):
     return params
 
 
-def write(root, method, values, corpus="parallax", metric="psnr", **changes):
+def write(root, method, values, corpus="parallax", metric="psnr", notes=(), **changes):
     """Write a result under `bi_x4` with these values of its clips; None if it is not applicable."""
     fields = {"method": method, "network": "basicvsr", "corpus": corpus, "degradation": "bi_x4"}
     fields |= {"split": "test", "applicable": values is not None, "reason": "it needs buffers"}
+    fields["notes"] = list(notes)
     if values is not None:
         clips = {
             f"clip_{index}": {"metrics": {metric: value}, "frames": 7}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import product
 from statistics import fmean
 
 from pipelines.params import Claim, Params, controls
@@ -41,6 +42,8 @@ class Finding:
         means: the metric with and without the part, averaged over seeds and clips.
         effect: the first of these minus the second, with its interval.
         why: the reason why `means` and `effect` are None, if they are.
+        drifts: whether a network that diverges on long clips was tested in longer passes than the
+            clips of its training.
     """
 
     key: str
@@ -53,6 +56,7 @@ class Finding:
     means: tuple[float, float] | None
     effect: Difference | None
     why: str | None
+    drifts: bool
 
     @property
     def title(self) -> str:
@@ -88,6 +92,11 @@ class Finding:
             sentences.append("With one seed, the interval covers only the clips")
         if self.effect.clips < statistics.FEWEST:
             sentences.append(f"Significance takes at least {statistics.FEWEST} clips")
+        if self.drifts:
+            sentences.append(
+                "Some of its networks diverge on long clips, which can hide or fake an effect: "
+                "shorten the `window` of the test's `passes` to the training's `clip_length`"
+            )
         if self.claim.note:
             sentences.append(self.claim.note.rstrip("."))
         return ". ".join(sentences) + "."
@@ -169,7 +178,19 @@ def _finding(params: Params, key: str, index: Mapping[tuple[str, str, str], Cell
         means=means,
         effect=effect,
         why=why,
+        drifts=any(
+            _drifts(params, cell)
+            for name, corpus in product(claim.experiments, corpora)
+            if (cell := index.get((name, corpus, claim.degradation)))
+        ),
     )
+
+
+def _drifts(params: Params, cell: Cell) -> bool:
+    if not any("diverges on long clips" in note for note in cell.notes):
+        return False
+    trained = controls.settings(params, cell.method).get("training.clip_length", 0)
+    return bool(params.tests.corpora[cell.corpus].passes.window > trained)
 
 
 def _by_clip(

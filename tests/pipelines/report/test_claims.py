@@ -17,6 +17,7 @@ from pipelines.report.analysis import claims
 from pipelines.report.analysis.statistics import paired, paired_over_seeds
 from pipelines.runtime.tracking import claims as tracked
 from pipelines.support import checkout
+from pipelines.training.validation import long_clip
 from pipelines.workspace import costs, creation, studies, yaml_editor
 from tests.support import choices, fabricated
 from tests.support.claims import NARROW, WIDE, checked, tree, write
@@ -151,6 +152,16 @@ def test_one_seed_is_named_as_a_caveat(tmp_path):
     finding = judged(tmp_path, tree(**{"with": "wide_1", "without": "narrow_1"}))
     assert finding.effect == paired(*by_clip([CLIPS + GAINS[0], CLIPS]))
     assert "covers only the clips" in finding.conditions
+
+
+def test_a_verdict_warns_of_networks_that_diverge_within_a_pass(tmp_path):
+    score(tmp_path, GAINS)
+    assert "diverge" not in judged(tmp_path, made := tree()).conditions
+    write(tmp_path, "narrow_2", list(CLIPS), notes=long_clip.describe(5.0))
+    assert "diverge on long clips" in judged(tmp_path, made).conditions
+    trained = made["methods"]["basicvsr"]["narrow"]["training"]["clip_length"]
+    made["tests"]["corpora"]["parallax"]["passes"] = {"window": trained, "overlap": 0}
+    assert "diverge" not in judged(tmp_path, made).conditions
 
 
 PUBLISHED = {"with": 30.3, "without": 30.1, "source": fabricated.HOSTILE}

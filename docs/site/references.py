@@ -18,7 +18,9 @@ from pydantic import BaseModel
 import models
 import vsr
 from pipelines import cli, params
+from pipelines.evaluation.protocols import PROTOCOLS
 from pipelines.params.base import Strict
+from pipelines.support import settings
 from pipelines.weights import catalogue, registry
 
 FOLDER = Path(__file__).resolve().parent.parent / "reference"
@@ -272,12 +274,44 @@ def weights() -> Iterator[str]:
     )
 
 
+def environment() -> Iterator[str]:
+    """The paragraphs of the page on the `VSR_` variables, from the comments that declare them."""
+    yield "# Environment variables"
+    yield (
+        "They say where work runs and which inputs are accepted. Those of "
+        "[Ray, MLflow and Hugging Face](../architecture.md#environment) apply too."
+    )
+    rows = []
+    for comment, key in re.findall(r"((?:^# .*\n)+)(\w+) = ", inspect.getsource(settings), re.M):
+        setting = getattr(settings, key)
+        name = setting.variable if isinstance(setting, settings.Limit) else setting.name
+        default = f"{setting.default:,.0f}" if isinstance(setting.default, int | float) else None
+        if not comment.startswith("# Internal"):
+            rows.append((f"`{name}`", comment.replace("# ", ""), default or setting.default or ""))
+    yield table(("variable", "meaning", "default"), rows)
+
+
+def protocols() -> Iterator[str]:
+    """The paragraphs of the page on the protocols, from their registry."""
+    yield "# Protocols"
+    yield "A [protocol](../metrics.md#protocols) says what a paper scores. Y is BT.601 luma."
+    yield table(
+        ("name", "channel", "border, pixels", "frames left out at each end", "scores"),
+        (
+            (f"`{name}`", each.channel.upper(), str(each.border), str(each.skip), each.source)
+            for name, each in PROTOCOLS.items()
+        ),
+    )
+
+
 PAGES = {
     "commands.md": commands,
     "params.md": of_params,
     "recipes.md": of_recipes,
     "python.md": python,
     "weights.md": weights,
+    "protocols.md": protocols,
+    "environment.md": environment,
 }
 
 

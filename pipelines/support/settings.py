@@ -1,7 +1,8 @@
 """The `VSR_*` environment variables, each with its type, default and meaning.
 
 They control where work runs and which inputs are accepted, never what a stage computes. A value is
-read at every use, because stages and tests set variables at run time.
+read at every use, because stages and tests set variables at run time. The comment above a variable
+is its entry in docs/reference/environment.md, unless it begins with "Internal".
 """
 
 from __future__ import annotations
@@ -79,19 +80,19 @@ class Limit:
             )
 
 
-# Cores of a local cluster; by default all.
+# The cores of a local cluster; by default all.
 WORKERS = integer("VSR_WORKERS", None, "a whole number of cores, at least 1")
-# A stage whose estimated work on one core is shorter than this runs without Ray.
+# A stage whose estimated work on one core is shorter than this runs without Ray; 0 for never.
 SMALL_SECONDS = integer("VSR_SMALL_SECONDS", 10, "a whole number of seconds", least=0)
-# GPUs that a stage with a network requests; by default it uses those that the cluster has.
+# The GPUs that a stage with a network asks for; 0 for the CPU. By default, those of the cluster.
 GPUS = integer("VSR_GPUS", None, "a whole number of GPUs, or to 0 for the CPU", least=0)
-# How long it waits for them. A new node has to boot and download the container image.
+# The seconds that it waits for them. A new node has to boot and download the container image.
 GPU_WAIT = integer("VSR_GPU_WAIT", 1200, "a whole number of seconds", least=0)
-# Fraction of a GPU that each worker of a pool reserves.
+# The fraction of a GPU that each worker of a pool reserves.
 GPU_SHARE = Setting(
     "VSR_GPU_SHARE", 1.0, float, "a number above 0 and at most 1", lambda text: 0 < float(text) <= 1
 )
-# Size of a node's cache of the driver's files; by default half of the free disk space.
+# On a cluster's node: the GB for copies of the driver's files; by default half of the free disk.
 NODE_CACHE = Setting(
     "VSR_NODE_CACHE",
     None,
@@ -99,11 +100,11 @@ NODE_CACHE = Setting(
     "the size of the file cache on a node in GB, above 0",
     lambda text: 1 <= float(text) * 1e9 < math.inf,
 )
-# The most restored frames that wait in TMPDIR under `vsr restore --cluster`.
+# The most GB of restored frames that wait in TMPDIR under `vsr restore --cluster`.
 SPOOL = Setting(
     "VSR_SPOOL", 8.0, float, "a size in GB, above 0", lambda text: 1 <= float(text) * 1e9 < math.inf
 )
-# Whether to patch DVC and Ray for speed.
+# 0 runs DVC and Ray without the patches that only save time.
 SHORTCUTS = Setting(
     "VSR_SHORTCUTS",
     True,
@@ -111,44 +112,49 @@ SHORTCUTS = Setting(
     "0 to run DVC and Ray unpatched, or unset it",
     lambda text: text in ("0", "1"),
 )
-# Folder in which submitted jobs run. Read by `runtime/job.py`, which cannot import this module.
-JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)
+# On a cluster's head: the folder in which submitted jobs run.
+JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)  # `runtime/job.py` cannot import it, and repeats it
 
-# Number of training processes, and cores of each; by default derived from the cluster.
+# The processes of a training; by default one per GPU while more GPUs shorten a step, else one.
 TRAIN_WORKERS = integer("VSR_TRAIN_WORKERS", None)
+# The cores of each; by default its share of a node's, and under `vsr repro -j N` an N-th of that.
 TRAIN_CPUS = integer("VSR_TRAIN_CPUS", None)
-# Maximum number of samples that a training process computes at a time.
+# The most samples that a training process computes at a time; by default its share of the batch,
+# halved until it fits into the GPU.
 TRAIN_MICROBATCH = integer("VSR_TRAIN_MICROBATCH", None)
-# If set, the optimiser state is sharded across the training processes.
+# 1 shards the optimiser's state across the training processes, which saves memory.
 TRAIN_SHARDED = integer("VSR_TRAIN_SHARDED", None)
-# Address to which checkpoints are copied, e.g. `s3://bucket/prefix`.
+# Where trainings copy their checkpoints, such as `s3://bucket/prefix`, to resume when the driver's
+# disk is lost.
 CHECKPOINTS = Setting("VSR_CHECKPOINTS", None, str)
-# Unix time at which trainings write an extra checkpoint.
+# A Unix time at which trainings write an extra checkpoint. The Slurm job sets it.
 CHECKPOINT_AT = integer("VSR_CHECKPOINT_AT", None)
 
-# Colon-separated folders that are searched for weights and data sets before the cache.
+# Colon-separated folders that are searched for weights before `~/.cache/vsr` and the publishers.
 WEIGHTS = Setting("VSR_WEIGHTS", (), _folders)
+# The same for data sets, whose cache is `~/.cache/vsr/datasets`.
 DATA = Setting("VSR_DATA", (), _folders)
-# Folder of the user's own networks. Read by `models.common.registry`.
-NETWORKS = Setting("VSR_NETWORKS", None, str)
-# If 1, nothing is downloaded from other machines.
+# A folder of your own networks, outside a workspace. A workspace always uses its `networks/`.
+NETWORKS = Setting("VSR_NETWORKS", None, str)  # read by `models.common.registry`
+# 1 downloads nothing, and says at once what is missing.
 OFFLINE = Setting("VSR_OFFLINE", False, lambda text: text == "1")
 
-# Size of an input frame (16384x8192) and of a restored frame (8K upscaled four times fits).
+# The most pixels of an input frame. The default equals 16384×8192.
 MAX_PIXELS = Limit("VSR_MAX_PIXELS", 2**27, "pixels")
+# The most pixels of a restored frame. 8K, upscaled four times, fits into the default.
 MAX_OUTPUT_PIXELS = Limit("VSR_MAX_OUTPUT_PIXELS", 2**29, "pixels")
-# Depth of the folders that are searched for clips.
+# The greatest depth of the folders that are searched for clips.
 MAX_DEPTH = Limit("VSR_MAX_DEPTH", 32, "levels")
-# Size of a file that lists clips. The longest list of Vimeo-90K has 2 MB.
+# The most bytes of a file that lists clips. The longest list of Vimeo-90K has 2 MB.
 MAX_LIST_BYTES = Limit("VSR_MAX_LIST_BYTES", 2**25, "bytes")
-# Values in a YAML file with its aliases expanded. The shipped recipes have a thirtieth of this.
+# The most values in a YAML file, with its aliases expanded. The shipped recipes have a thirtieth.
 MAX_YAML_VALUES = Limit("VSR_MAX_YAML_VALUES", 1_000_000, "values")
-# Unpacked size of an archive. Vimeo-90K, the largest data set, has 82 GB.
+# The most GB that an archive may unpack to. Vimeo-90K, the largest data set, has 82 GB.
 MAX_UNPACKED_GB = Setting("VSR_MAX_UNPACKED_GB", 200, float, "a number of gigabytes")
 
-# Internal, set by `vsr repro`: the number of stages that share the cluster, and the address of the
-# local cluster that it started for them.
+# Internal, set by `vsr repro`: the number of stages that share the cluster.
 PARALLEL_STAGES = integer("VSR_PARALLEL_STAGES", 1)
+# Internal, likewise: the address of the local cluster that it started for them.
 OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)

@@ -21,8 +21,6 @@ OF_SCRIPTS = {
     for name in ("AMI", "EFS", "IMAGE", "SECURITY_GROUP", "SLURM_MARGIN", "SUBNET", "VPC")
 }
 """Variables that only the shell commands in infra/ use."""
-IN_PROSE = {"VSR_MAX_UNPACKED_GB", "VSR_MAX_YAML_VALUES"}
-"""Limits that the manual explains in a sentence instead of a table."""
 
 
 def names(*patterns, start=""):
@@ -40,7 +38,7 @@ def names(*patterns, start=""):
 def test_the_manual_and_its_tables_name_exactly_the_public_variables():
     manual = "docs/**/*.md", "infra/**/*.md"
     assert names(*manual) - OF_SCRIPTS == PUBLIC
-    assert (names(*manual, start="|") - OF_SCRIPTS) | IN_PROSE == PUBLIC
+    assert names("docs/reference/environment.md", start="|") == PUBLIC
 
 
 def test_the_code_uses_only_declared_variables():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import signal
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 
 
 def best(
@@ -34,11 +33,11 @@ def in_turns(pids: Sequence[int], turn: float = 1.0) -> list[float]:
     """
     import psutil  # `benchmarks.gpu` runs without it
 
+    from pipelines.runtime.processes import descendants
+
     def send(process: psutil.Process, number: signal.Signals) -> None:
         process.send_signal(number)
-        for child in process.children(recursive=True):
-            with suppress(psutil.NoSuchProcess):
-                child.send_signal(number)
+        descendants(lambda child: child.send_signal(number), process.pid)
 
     def runs(process: psutil.Process) -> bool:
         return bool(process.status() != psutil.STATUS_ZOMBIE)

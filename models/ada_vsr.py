@@ -3,7 +3,13 @@ clip.
 
 Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021.
 `pipelines/training/meta.py` implements the meta-training and `pipelines/restoring/adaptation.py`
-the adaptation.
+the adaptation. The stages are these profiles of `recipes/methods.yaml`:
+
+1. `ada_ssr` trains the spatial module on bicubic LR clips (Eq. 1). The profile `tsr` then trains
+   the temporal module on frames of LR size, with the spatial one frozen (Eq. 2); the method
+   `ada_tsr` trains it at full size instead.
+2. `published` trains both, by a recipe with `meta` (Eqs. 3 to 9).
+3. A profile with `adaptation` trains a copy on each clip before restoring it (Eq. 10).
 
 The paper gives neither the number of iterations nor whether gradients pass through the inner steps.
 It makes 2M frames of M, the last of which would lie after the clip; here there are 2M - 1. Where LR

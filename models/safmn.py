@@ -42,6 +42,9 @@ WEIGHTS = {
 class SAFMN(FeatureNetwork):
     """×4 super-resolution of single frames.
 
+    It uses statistics of the whole frame, so tiles change the result slightly. Only the challenge
+    entry has pretrained weights.
+
     Args:
         channels: width of the features, a multiple of 4.
         blocks: number of blocks.

@@ -38,6 +38,8 @@ WEIGHTS = {
 class SMFANet(FeatureNetwork):
     """×4 super-resolution of single frames.
 
+    It uses statistics of the whole frame, so tiles change the result slightly.
+
     Args:
         channels: width of the features, an even number.
         blocks: number of blocks.

@@ -5,6 +5,20 @@ Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Mode
 Video Super-Resolution", arXiv:2501.02976. The pretrained weights (`light_deg.pt` and
 `heavy_deg.pt`; MIT, the licence of I2VGen-XL) are those of the denoiser. The autoencoder of Stable
 Video Diffusion and the text encoder of OpenCLIP are frozen parts.
+
+Differences from the release:
+
+- The release's LIEM is one factor per pixel, before a normalisation that divides by it again. That
+  is kept; `liem: paper` applies the factor after the normalisation.
+- The release's frequency loss has no gradient, splits by magnitude and takes all frames. Here it
+  has a gradient, splits at a quarter of the highest frequency and takes three neighbouring frames.
+- The release trains on OpenVid-1M, with a caption for each clip. Here any corpus serves, with one
+  prompt and in crops of 512 pixels.
+- The release samples a long clip at once. Here it is sampled in passes of 80 frames, between which
+  details change.
+- The release's last chunk has up to 40 frames. Here it has 32 and starts earlier.
+- The release runs in float16 with the noise of a Brownian tree. Here it runs in float32 or
+  bfloat16, with other random numbers.
 """
 
 from __future__ import annotations

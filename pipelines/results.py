@@ -189,6 +189,10 @@ class Cost(Record):
 class Timing(Record):
     """The speed and memory of a network, measured while nothing else of this project runs.
 
+    A slow network is timed on as many frames as it restores in 20 s, or on its shortest clip, and
+    `peak_memory` is then that of the shorter pass. On a CPU, a clip of more than 10 s has no
+    warm-up.
+
     Format version 1 timed a network during scoring. Its records have None for the percentiles,
     `frames`, `throughput`, the delays and `fps`.
     """

@@ -5,6 +5,7 @@ Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attent
 2023, Sec. 3. The authors published no code. Encoder width, levels, samples, blocks and attention
 heads are chosen so that the operation counts match the paper's tables: 64 channels, four levels,
 four samples, five blocks and one head. Initial sample positions, padding and base are free choices.
+DAP-128's published 164.8 GMAC are from a secondary source.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Restores footage from SRC to DST: checks the inputs first, and resumes an interrupted run."""
+"""Restores footage from SRC to DST: checks the inputs first, and resumes an interrupted run.
+
+`cli/restore.py` parses the options, and this module calls `inputs`, `journal`, `estimate` and
+`outputs`. The last takes frames from `restorer`, which runs `pipelines.restoring` on the passes and
+tiles of `pieces`. With `--cluster`, `cluster` sends them to `pipelines.runtime.ray.ordered`.
+"""
 
 from __future__ import annotations
 

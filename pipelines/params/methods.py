@@ -63,6 +63,9 @@ class Meta(Strict):
     Every sample is a task: the weights are first adapted to its LR clip by `steps` of gradient
     descent at learning rate `rate`, and the losses are computed with the adapted weights. `order` 2
     backpropagates through the adaptation; 1 uses the gradient at the adapted weights.
+
+    The training needs a `crop` that is a multiple of the scale, and a `degradation` of temporal,
+    bicubic, Gaussian and anisotropic steps, which can be applied again to their own output.
     """
 
     steps: Annotated[int, Field(ge=0)]

@@ -3,6 +3,9 @@
 The training's losses run forwards and backwards on one sample on the meta device, see
 `Allocations`. That counts every tensor, in float32. It does not count CUDA itself, the workspaces
 of kernels, the gaps between tensors or prefetched batches; `RESERVE` allows for these.
+
+The estimate is the sum of all weights with their gradients, Adam's moments and moving averages, and
+the peak of one sample at the recipe's largest scale. Validation is not counted.
 """
 
 from __future__ import annotations

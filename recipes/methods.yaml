@@ -174,7 +174,7 @@ basicvsr:                       # CVPR 2021
       ema: null
   claims:                       # and the control for SEEM, trained for as many further steps
     options: *claims_basicvsr
-    training: &claims_seem {<<: *claims, iterations: 2600, rate: 1.0e-3}
+    training: &claims_seem {<<: *claims, iterations: 3400, rate: 1.0e-3}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}

@@ -1,9 +1,12 @@
 """The manual's verdicts are those of the scores in `studies/results/`."""
 
+import numpy as np
 import pandas as pd
 import pytest
+from PIL import Image
 
-from benchmarks.quality import claims
+import vsr
+from benchmarks.quality import claims, excerpts
 from pipelines.report.render import forest
 from pipelines.report.render.claims import markdown
 from pipelines.support import checkout
@@ -46,3 +49,14 @@ def test_the_effect_on_one_corpus_is_that_of_its_clips():
     buffers, _ = claims.findings(file, "path_traced")
     assert buffers.effect.clips == 18
     assert buffers.effect.mean == pytest.approx(means["rdg_full"] - means["rdg_motion"])
+
+
+def test_an_excerpt_is_the_centre_of_the_first_ten_frames(tmp_path):
+    clip = np.random.default_rng(0).integers(0, 256, (11, 10, 500, 3), np.uint8)
+    (tmp_path / "footage/wide").mkdir(parents=True)
+    for index, frame in enumerate(clip):
+        Image.fromarray(frame).save(tmp_path / f"footage/wide/{index}.png")
+    excerpts.main(tmp_path / "footage", tmp_path / "scenes")
+    assert np.array_equal(vsr.read(tmp_path / "scenes/wide"), clip[:10, 1:9, 10:490])
+    with pytest.raises(vsr.VSRError, match="exists"):
+        excerpts.main(tmp_path / "footage", tmp_path / "scenes")

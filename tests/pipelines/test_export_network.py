@@ -20,6 +20,7 @@ from models.backbones.online import OnlineNetwork
 from models.common.base import nearest
 from models.common.pooling import adaptive_max_pool
 from models.common.resize import imresize_to
+from pipelines import api
 from pipelines.exporting import calls, engines
 from pipelines.exporting import export as exporting
 from pipelines.exporting.export import export, first_file
@@ -134,7 +135,8 @@ def test_the_state_of_a_chunked_network(tmp_path: Path) -> None:
 def test_lite_with_its_flow_is_exported(tmp_path: Path) -> None:
     """`export` writes a file only if its frames are those of the network."""
     there()
-    export(small("lite_video_v2").float(), tmp_path / "l.onnx", (32, 48), 1)
+    # With random weights, the state diverges within three chunks, and so do rounding errors.
+    export(api.load("lite_video_v2").network, tmp_path / "l.onnx", (32, 48), 1)
     (session,) = sessions(tmp_path / "l.onnx")
     assert session.get_outputs()[0].shape == [1, 8, 3, 128, 192]
 

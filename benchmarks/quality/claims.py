@@ -11,6 +11,7 @@ import re
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +39,7 @@ PAPERS = ("dcgu", "dap", "ada_vsr", "rdg", "seem", "sdatc", "star")
 _COLUMNS = ["method", "corpus", "degradation", "protocol", "metric", "clip", "value"]
 
 
+@cache
 def _shipped(study: str) -> Params:
     text = creation.params_of([study]).text
     return yaml_editor.check(checkout.SHIPPED, {Path("params.yaml"): text})

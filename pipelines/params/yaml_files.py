@@ -20,6 +20,10 @@ _BYTES_PER_VALUE = 4
 """A file's size limit in bytes is this multiple of its limit on the number of values."""
 
 
+class _TooManyValues(Exception):
+    """A text exceeds the limit on values once its aliases are expanded."""
+
+
 class _Loader(yaml.CSafeLoader):
     """A YAML loader that reads 023 as 23, as DVC does.
 
@@ -50,7 +54,12 @@ def read(path: Path) -> dict[str, object]:
                 f"{path} has more than {_BYTES_PER_VALUE * max_values:,} bytes: if that is "
                 f"intended, raise {LIMIT}."
             )
-        tree = copy.deepcopy(_parse(path.read_text(encoding="utf-8"), path, max_values))
+        tree = copy.deepcopy(_parse(path.read_text(encoding="utf-8"), max_values))
+    except _TooManyValues:
+        raise VSRError(
+            f"{path} has more than {max_values:,} values with its aliases written out: if that is "
+            f"intended, raise {LIMIT}."
+        ) from None
     except FileNotFoundError as error:
         raise VSRError(
             f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` "
@@ -82,15 +91,12 @@ def read(path: Path) -> dict[str, object]:
     return tree
 
 
-@lru_cache(maxsize=8)  # a stage reads each file three times
-def _parse(text: str, path: Path, most: int) -> object:
+@lru_cache(maxsize=8)  # a stage reads each file three times, and edits are checked on copies
+def _parse(text: str, most: int) -> object:
     loader = _Loader(text)
     node = loader.get_single_node()
     if node is not None and _values(node, {}, most) > most:
-        raise VSRError(
-            f"{path} has more than {most:,} values with its aliases written out: if that is "
-            f"intended, raise {LIMIT}."
-        )
+        raise _TooManyValues
     return None if node is None else loader.construct_document(node)
 
 

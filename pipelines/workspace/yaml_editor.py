@@ -13,6 +13,7 @@ import tempfile
 import textwrap
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -360,9 +361,15 @@ def _differing(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
     }
 
 
+@lru_cache(maxsize=4)  # merging a study looks up each of its entries
+def _nodes(text: str) -> Any:
+    """The root node of a YAML text. It is shared, so callers must not change it."""
+    return yaml.compose(text, _Composer)
+
+
 def _at(text: str, keys: Keys) -> tuple[Any, Any]:
     """Find the entry at a path of keys in a YAML text, and return its key node and value node."""
-    key, node = None, yaml.compose(text, _Composer)
+    key, node = None, _nodes(text)
     for name in keys:
         matches = (
             [pair for pair in node.value if pair[0].value == name]

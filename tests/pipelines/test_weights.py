@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 import requests
 import torch
-import yaml
 
 import models
 from models.common.weights import prefix
@@ -24,7 +23,7 @@ from pipelines.report.papers.citations import TEST_SETS
 from pipelines.support.errors import VSRError
 from pipelines.weights import REGISTRY, Weights, catalogue, checkpoint, find, resolve
 from pipelines.weights.registry import network_weights
-from pipelines.workspace import creation
+from pipelines.workspace import studies
 
 CONTENT = bytes(range(256)) * 5000
 
@@ -448,7 +447,7 @@ def test_the_overview_says_what_all_weights_are_for(vsr) -> None:
 @pytest.mark.parametrize("name", catalogue.SHIPPED)
 def test_shipped_weights_name_the_experiment_that_trains_them(vsr, name) -> None:
     shipped = catalogue.SHIPPED[name]
-    experiments = yaml.safe_load(creation.params_of([shipped.study]).text)["experiments"]
+    experiments = studies.shipped()[shipped.study].tree["experiments"]
     assert experiments[shipped.experiment]["method"] == find(name).network
     assert f"dvc repro train@{shipped.experiment}" in vsr("weights", name).out
 

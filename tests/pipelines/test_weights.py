@@ -57,7 +57,7 @@ class Publisher(http.server.BaseHTTPRequestHandler):
 def publisher() -> Iterator[str]:
     Publisher.asked = []
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Publisher) as server:
-        thread = threading.Thread(target=server.serve_forever)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         yield f"http://127.0.0.1:{server.server_address[1]}"
         server.shutdown()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import partial
+from typing import cast
 
 import torch
 from torch import Tensor
@@ -15,6 +16,7 @@ from models import seem
 from models.backbones.basicvsr import BasicVSRFeatures
 from models.backbones.recurrent import RecurrentNetwork
 from models.common.blocks import run_in_batches
+from models.common.near_base import OwnInitialisation
 from models.common.priors import MASK_CHANNELS, check_prior
 from models.common.registry import check_booleans, register, unknown_name
 
@@ -23,7 +25,7 @@ BRANCHES = {"both": ("backward", "forward"), "forward": ("forward",), "backward"
 
 
 @register("seem_basicvsr")
-class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
+class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork, OwnInitialisation):
     """BasicVSR with SEEM at two places in each direction.
 
     BasicVSR's parameters keep their names; the additional ones start with `seem.`. The features
@@ -42,12 +44,15 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
             "given" to take it as a prior.
         zeroed: whether the masks are replaced by zeros, as a control that keeps SEEM's layers.
+        aided: whether `initial: near_base` sets the weights of the masks to zero. This is an aid
+            for a short training, which the paper does not have.
 
     Raises:
         ValueError: an option has an invalid value.
     """
 
     priors = ("masks",)
+    keeps_layers = False
 
     def __init__(
         self,
@@ -59,13 +64,15 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         base: str = "bilinear",
         flow: str = "own",
         zeroed: bool = False,
+        aided: bool = False,
     ) -> None:
         super().__init__(channels, blocks, flow)
         if branches not in BRANCHES:
             raise ValueError(
                 unknown_name(f"value of branches of {self.name}", str(branches), BRANCHES)
             )
-        check_booleans(self.name, propagate_enhanced=propagate_enhanced, zeroed=zeroed)
+        check_booleans(self.name, propagate_enhanced=propagate_enhanced, zeroed=zeroed, aided=aided)
+        self.aided = aided
         self.zeroed = zeroed
         self.propagate_enhanced = propagate_enhanced
         self.directions = BRANCHES[branches]
@@ -74,6 +81,14 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
             tuple(f"{branch}_{place}" for branch in self.directions for place in ("pre", "post")),
         )
         self.add_upsampler(channels, upsample_channels, base)
+
+    def initialise_near_base(self) -> None:
+        """With `aided`, start with a representation of the frame alone.
+
+        A short training keeps most of a random start, through which the masks would add noise.
+        """
+        if self.aided:
+            cast(seem.Representation, self.seem["fr"]).conv_in.weight[:, -MASK_CHANNELS:] = 0
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
         return seem.with_three_layers(state)

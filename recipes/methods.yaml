@@ -345,10 +345,10 @@ seem_basicvsr:
     options: *small_basicvsr
     training: {<<: *small_recurrent_tuned, groups: *seem_only}
   claims:                       # the study claims_seem; nothing is frozen
-    options: *claims_basicvsr
+    options: {<<: *claims_basicvsr, aided: true}
     training: *claims_seem
   claims_zeroed:
-    options: {<<: *claims_basicvsr, zeroed: true}
+    options: {<<: *claims_basicvsr, aided: true, zeroed: true}
     training: *claims_seem
 
 basicvsr_metasr: &any_scale     # one network for all scales, starting from BasicVSR trained at x4. The recipes are ours, because DCGU's paper has none

@@ -17,6 +17,7 @@ from models.common.priors import MASK_CHANNELS
 from models.seem import SEEM, Representation
 from pipelines.priors.kinds import mask_planes
 from pipelines.restoring.cost import cost
+from pipelines.training.initial import initialise_near_base
 from tests.references.plain_edvr import (
     Flow,
     flow_of,
@@ -530,3 +531,18 @@ def test_the_control_is_the_same_network_without_masks() -> None:
     network, control = small("seem_basicvsr"), small("seem_basicvsr", zeroed=True)
     assert torch.equal(control(clip, masks), network(clip, torch.zeros_like(masks)))
     assert not torch.equal(control(clip, masks), network(clip, masks))
+
+
+def test_when_aided_the_masks_start_without_effect_and_can_be_learned() -> None:
+    frame, masks = torch.rand(1, 3, 8, 8), segments(1, 1, 8, 8)[0].float()
+    representations = []
+    for aided in (False, True):
+        torch.manual_seed(0)
+        network = models.create("seem_basicvsr", channels=4, blocks=1, flow="dis", aided=aided)
+        initialise_near_base(network)
+        representations.append(network.seem["fr"])
+    plain, quiet = representations
+    assert not torch.equal(plain(frame, masks), plain(frame, 0 * masks))
+    assert torch.equal(quiet(frame, masks), plain(frame, 0 * masks))
+    quiet(frame, masks).sum().backward()
+    assert quiet.conv_in.weight.grad[:, 3:].any()

@@ -3,13 +3,13 @@
 import numpy as np
 import pandas as pd
 import pytest
-from PIL import Image
 
 import vsr
 from benchmarks.quality import claims, excerpts
 from pipelines.report.render import forest
 from pipelines.report.render.claims import markdown
 from pipelines.support import checkout
+from tests.support.front_door import put
 
 FILES = sorted(claims.RESULTS.glob("*.csv"))
 SYSTEMS = ("DCGU", "DAP", "Ada-VSR", "RDG", "SEEM", "SDATC", "STAR")
@@ -53,9 +53,7 @@ def test_the_effect_on_one_corpus_is_that_of_its_clips():
 
 def test_an_excerpt_is_the_centre_of_the_first_ten_frames(tmp_path):
     clip = np.random.default_rng(0).integers(0, 256, (11, 10, 500, 3), np.uint8)
-    (tmp_path / "footage/wide").mkdir(parents=True)
-    for index, frame in enumerate(clip):
-        Image.fromarray(frame).save(tmp_path / f"footage/wide/{index}.png")
+    put(tmp_path / "footage/wide", clip)
     excerpts.main(tmp_path / "footage", tmp_path / "scenes")
     assert np.array_equal(vsr.read(tmp_path / "scenes/wide"), clip[:10, 1:9, 10:490])
     with pytest.raises(vsr.VSRError, match="exists"):

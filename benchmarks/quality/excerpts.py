@@ -8,9 +8,8 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from PIL import Image
-
 from benchmarks.support import footage
+from pipelines.clips.images import write_png
 from pipelines.clips.media import open_source
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
@@ -32,7 +31,7 @@ def main(source: Path, target: Path) -> None:
     for name, clip in clips.items():
         (target / name).mkdir(parents=True)
         for index, frame in enumerate(clip):
-            Image.fromarray(frame).save(target / name / f"{index:08d}.png")
+            write_png(target / name / f"{index:08d}.png", frame)
     print(f"Wrote {len(clips)} clips to {target}.")
 
 

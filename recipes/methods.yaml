@@ -402,7 +402,7 @@ basicvsr_plusplus_metasr: &any_scale_plusplus
     options: &claims_head {channels: 16, groups: 2, hidden: 32, base: bicubic, flow: dis}
     training: &claims_any_scale
       <<: *claims
-      iterations: 2700
+      iterations: 3150
       crop: 24
       clip_length: 5
       validate_every: 450

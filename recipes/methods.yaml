@@ -1096,7 +1096,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
     options: *claims_ada
     training: &claims_ada_blurs
       <<: *claims_ada_first
-      iterations: 2600
+      iterations: 3200
       batch: 1
       crop: 48
       rate: 1.0e-3

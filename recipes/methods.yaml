@@ -1104,6 +1104,9 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
   claims_meta:
     options: *claims_ada
     training: {<<: *claims_ada_blurs, meta: {steps: 10, rate: 0.01, order: 1}}
+  claims_internal:              # not trained: stage 3, as in `published`
+    options: *claims_ada
+    adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
   claims_1_update:              # not trained: they adapt their start by the inner loop of `claims_meta`
     options: *claims_ada
     adaptation: &inner_loop {steps: 1, rate: 0.01, optimiser: sgd, kernel: oracle, between: true}

@@ -16,6 +16,9 @@ experiments:
   ada_ordinary_2: {method: ada_vsr, profile: claims_supervised, corpus: collage_short, degradation: in_step, prior: none, start: ada_pretrained, seed: 2}
   ada_ordinary_3: {method: ada_vsr, profile: claims_supervised, corpus: collage_short, degradation: in_step, prior: none, start: ada_pretrained, seed: 3}
   # These are not trained: they adapt their start to each clip.
+  ada_internal_1: {method: ada_vsr, profile: claims_internal, corpus: collage_short, degradation: in_step, prior: none, start: ada_meta_1}
+  ada_internal_2: {method: ada_vsr, profile: claims_internal, corpus: collage_short, degradation: in_step, prior: none, start: ada_meta_2}
+  ada_internal_3: {method: ada_vsr, profile: claims_internal, corpus: collage_short, degradation: in_step, prior: none, start: ada_meta_3}
   ada_meta_1x_1: {method: ada_vsr, profile: claims_1_update, corpus: collage_short, degradation: in_step, prior: none, start: ada_meta_1}
   ada_meta_1x_2: {method: ada_vsr, profile: claims_1_update, corpus: collage_short, degradation: in_step, prior: none, start: ada_meta_2}
   ada_meta_1x_3: {method: ada_vsr, profile: claims_1_update, corpus: collage_short, degradation: in_step, prior: none, start: ada_meta_3}
@@ -46,13 +49,15 @@ tests:
 suites:
   claims_ada_vsr:
     title: Ada-VSR with and without meta-training and adaptation, first seeds
-    methods: [blend, ada_ordinary_1, ada_ordinary_10x_1, ada_meta_1, ada_meta_10x_1]
+    methods: [blend, ada_ordinary_1, ada_ordinary_10x_1, ada_meta_1, ada_meta_10x_1, ada_internal_1]
     corpora: [vid4]
     degradations: [aniso_x4_t2]
     metrics: [psnr, ssim]
 
 claims:                           # each is judged on the clips of all tested corpora; the paper has no such table
-  ada_adaptation: {title: Ada-VSR's adaptation beats none, with: [ada_meta_10x_1, ada_meta_10x_2, ada_meta_10x_3],
+  ada_adaptation: {title: Ada-VSR's adaptation beats none, with: [ada_internal_1, ada_internal_2, ada_internal_3],
+                   without: [ada_meta_1, ada_meta_2, ada_meta_3], degradation: aniso_x4_t2, metric: psnr}
+  ada_inner_loop: {title: Ada-VSR's inner loop beats no adaptation, with: [ada_meta_10x_1, ada_meta_10x_2, ada_meta_10x_3],
                    without: [ada_meta_1, ada_meta_2, ada_meta_3], degradation: aniso_x4_t2, metric: psnr,
                    note: Adaptation is given each clip's true blur}
   ada_meta_after_1: {title: Ada-VSR's meta-training helps after 1 update, with: [ada_meta_1x_1, ada_meta_1x_2, ada_meta_1x_3],

@@ -50,6 +50,7 @@ experiments:                      # methods trained on a corpus: on its LR clips
   lite_tuned_bd: {method: lite, profile: small_tuned, corpus: parallax, degradation: bd_x4, prior: none, start: lite_clean}
   # Profiles without a training: Ada-VSR adapts to each clip, and a cascade interpolates along RAFT's flow before Lite.
   ada_lite: {method: ada_lite, profile: adapting, corpus: parallax, degradation: in_step, prior: none, start: ada_lite_fixed}
+  ada_vsr_collage: {method: ada_vsr, profile: claims_internal, corpus: parallax, degradation: in_step, prior: none, start: ada_vsr_fixed}
   cascade_raft: {method: cascade, profile: lite, corpus: parallax, degradation: bi_x4_t2, prior: raft, start: lite_clean}
 
 baselines:                        # methods that are not trained here
@@ -59,6 +60,7 @@ baselines:                        # methods that are not trained here
   dcgu_lite: {method: dcgu_lite, profile: shipped, prior: none, weights: dcgu_lite}
   dap_lite: {method: dap_lite, profile: shipped, prior: none, weights: dap_lite}
   ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
+  ada_vsr_fixed: {method: ada_vsr, profile: claims_meta, prior: none, weights: ada_vsr_collage}
   seem_lite_sam: {method: seem_lite, profile: shipped, prior: sam_tiny, weights: seem_lite}
   rdg_lite: {method: rdg_lite, profile: shipped, prior: rendered, weights: rdg_lite}
   sdatc_lite: {method: sdatc_lite, profile: shipped, prior: none, weights: sdatc_lite}
@@ -93,7 +95,7 @@ suites:                           # the tables of the report
     metrics: [psnr, ssim]
   frame_rate:
     title: Twice the frames and four times the size, under known and unknown blur
-    methods: [cascade_flow, cascade_raft, ada_lite_fixed, ada_lite]
+    methods: [cascade_flow, cascade_raft, ada_lite_fixed, ada_lite, ada_vsr_fixed, ada_vsr_collage]
     corpora: [parallax]
     degradations: [bi_x4_t2, aniso_x4_t2]
     metrics: [psnr, ssim]

@@ -24,7 +24,7 @@ def test_the_table_and_the_plot_are_drawn_from_the_scores():
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_an_effect_is_the_difference_of_the_mean_scores(file):
-    rows = pd.read_csv(file)
+    rows = pd.read_csv(file).query("protocol not in ['space_time_given', 'space_time_made']")
     for finding in claims.findings(file):
         claim = finding.claim
         tested = rows[(rows.metric == claim.metric) & (rows.degradation == claim.degradation)]
@@ -49,6 +49,13 @@ def test_the_effect_on_one_corpus_is_that_of_its_clips():
     buffers, _ = claims.findings(file, "path_traced")
     assert buffers.effect.clips == 18
     assert buffers.effect.mean == pytest.approx(means["rdg_full"] - means["rdg_motion"])
+
+
+def test_the_printed_baseline_is_scored_like_the_sides(capsys):
+    file = claims.RESULTS / "claims_ada_vsr.csv"
+    means = pd.read_csv(file).groupby(["method", "corpus", "protocol", "metric"]).value.mean()
+    claims._print_by_corpus(file)
+    assert f"| {means['blend', 'scenes', 'space_time', 'psnr']:.2f} |" in capsys.readouterr().out
 
 
 def test_an_excerpt_is_the_centre_of_the_first_ten_frames(tmp_path):

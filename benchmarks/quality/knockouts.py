@@ -1,4 +1,4 @@
-"""What does the work in the shipped systems on Lite: the loss when one part is removed.
+"""What does the work in the shipped systems: the loss when one part is removed.
 
 Parts are removed from the trained weights, without retraining. Effects are the shipped network's
 score minus the score without the part, with their 95 % interval over clips. PSNR is on luma. RDG
@@ -65,7 +65,7 @@ Variant = Callable[[Case], np.ndarray]
 def shipped(case: Case) -> np.ndarray:
     """Restore with the whole system, which includes Ada-VSR's adaptation."""
     model = api.load(case.weights, device="cpu")
-    steps = 20 if case.weights == "ada_lite" else None
+    steps = {"ada_lite": 20, "ada_vsr_collage": 5}.get(case.weights)
     adapt = guidance.adapting(model.network, model.checkpoint, steps, "cpu")
     return case.restored(adapt(guidance.InMemory(list(case.lr)), len(case.lr)))
 
@@ -127,6 +127,8 @@ PARTS: dict[tuple[str, str], dict[str, Variant]] = {
         "adaptation and the temporal network": silenced("tsr.last"),
     },
     ("ada_lite", "aniso_x4_t2"): {"adaptation": unadapted},
+    ("ada_vsr_collage", "aniso_x4_t2"): {"adaptation": unadapted},
+    ("ada_vsr_collage", "bi_x4_t2"): {"adaptation": unadapted},
     ("seem_lite", "bi_x4"): {"SEEM's modules": own_lite, "the masks": zeroed("masks")},
     ("rdg_lite", "rendered"): {
         "RDG's U-Net": lambda case: silenced(_name_of_last(case.network()))(case),

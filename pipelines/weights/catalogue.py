@@ -43,6 +43,9 @@ SHIPPED = {
     "dcgu_lite": Shipped("clean video at any scale", "shipped", "dcgu_lite_2"),
     "dap_lite": Shipped("clean streams, without delay", "shipped", "dap_lite_1"),
     "ada_lite": Shipped("twice the frame rate", "shipped", "ada_lite_2"),
+    "ada_vsr_collage": Shipped(
+        "twice the frame rate, by Ada-VSR's own network", "claims_ada_vsr", "ada_meta_1", exact=True
+    ),
     "seem_lite": Shipped("clean video with SAM's masks", "shipped", "seem_lite_1"),
     "rdg_lite": Shipped("rendered frames with G-buffers", "shipped", "rdg_lite_1"),
     "sdatc_lite": Shipped("compressed video, with added grain", "shipped", "sdatc_lite_1"),

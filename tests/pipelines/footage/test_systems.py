@@ -12,7 +12,8 @@ from skimage import data
 
 import models
 from benchmarks.quality import knockouts
-from pipelines import api
+from models.common import registry
+from pipelines import api, params
 from pipelines.clips import parallax
 from pipelines.clips.media import open_source
 from pipelines.clips.video.process import find_binary
@@ -75,6 +76,21 @@ def test_adapting_to_blur_and_to_nothing_else(name):
     adapted, fixed = both("iso24_x4_t2")
     kept = truth[:: 2 // model.network.time_scale]
     assert psnr(adapted, kept) > psnr(fixed, kept) + 0.6
+
+
+@pytest.mark.slow
+def test_ada_vsr_loses_without_its_adaptation():
+    truth, model = pan(384), api.load("ada_vsr_collage")
+    lr = api.degrade(truth, "aniso_x4_t2")
+    adapted, fixed = (api.restore(model, lr, api.Options(adapt=count)) for count in (5, None))
+    bicubic = knockouts.bicubic(knockouts.Case("ada_vsr_collage", lr, {}, truth.shape[1:3]))
+    assert psnr(adapted, truth) - 0.1 > psnr(fixed, truth) > psnr(bicubic, truth) + 1
+
+
+def test_ada_vsr_adapts_to_footage_as_in_its_study():
+    profile = params.load(params.ROOT / "params.yaml").methods["ada_vsr"]["claims_internal"]
+    registered = registry.weights("ada_vsr")["ada_vsr_collage"]
+    assert params.Adaptation(**registered.adaptation) == profile.adaptation
 
 
 def test_shipped_weights_adapt_only_on_request():

@@ -19,7 +19,7 @@ from pipelines.report.render import formats, latex
 from pipelines.results import Cell, ClipScores, Scores
 from pipelines.support import checkout
 from pipelines.support.spreadsheets import as_text
-from pipelines.weights import default
+from pipelines.weights import catalogue, default
 from pipelines.weights.registry import network_weights
 from pipelines.workspace import creation, studies, yaml_editor
 from tests.support import fabricated
@@ -176,7 +176,7 @@ def test_the_study_has_every_pretrained_network():
         entry.get("weights"): entry
         for entry in studies.shipped()["published"].tree["baselines"].values()
     }
-    ours = {name for name in network_weights() if "lite" in name}
+    ours = catalogue.SHIPPED.keys()
     assert network_weights().keys() - there.keys() - ours == {
         "spynet_sintel",
         "spynet_mmagic",

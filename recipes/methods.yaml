@@ -1042,13 +1042,13 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
             - {share: 0.5, steps: [{op: temporal, factor: 2, window: 3}]}
         - {op: anisotropic, sigma_x: {low: 0.2, high: 5}, sigma_y: {low: 0.2, high: 5}, theta: {low: -3.141593, high: 3.141593}, size: 21, scale: 4}
       meta: {steps: 10, rate: 0.01, order: 1}
-    adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
+    adaptation: &ada_adapts {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
   vimeo:                        # without averaging three frames, which done twice would leave too few of seven to adapt to
     training: {<<: *ada_meta, clip_length: 4, degradation: [*every_second, {op: anisotropic, sigma_x: {low: 0.2, high: 5}, sigma_y: {low: 0.2, high: 5}, theta: {low: -3.141593, high: 3.141593}, size: 21, scale: 4}]}
-    adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
+    adaptation: *ada_adapts
   second_order:                 # differentiates through the inner loop, which is therefore shorter
     training: {<<: *ada_meta, meta: {steps: 3, rate: 0.01, order: 2}}
-    adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
+    adaptation: *ada_adapts
   supervised:                   # the same data without an inner loop
     training: {<<: *ada_meta, meta: null}
   small_tsr:                    # minutes on one core
@@ -1082,7 +1082,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
     training: {<<: *small_ada_supervised, meta: {steps: 5, rate: 0.01, order: 1}}
   small_internal:               # not trained: adapts its start to every clip
     options: *small_ada
-    adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
+    adaptation: *ada_adapts
   claims_first:                 # the study claims_ada_vsr: stage 1, of both networks together
     options: &claims_ada {tsr_channels: 16, tsr_blocks: 2, channels: 16, blocks: 6}
     training: &claims_ada_first
@@ -1106,7 +1106,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
     training: {<<: *claims_ada_blurs, meta: {steps: 10, rate: 0.01, order: 1}}
   claims_internal:              # not trained: stage 3, as in `published`
     options: *claims_ada
-    adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
+    adaptation: *ada_adapts
   claims_1_update:              # not trained: they adapt their start by the inner loop of `claims_meta`
     options: *claims_ada
     adaptation: &inner_loop {steps: 1, rate: 0.01, optimiser: sgd, kernel: oracle, between: true}

@@ -23,13 +23,14 @@ from benchmarks.quality.diagnose import head, row
 from benchmarks.support import footage
 from benchmarks.support.options import frame_size
 from models import Network
+from models.common import registry
 from models.common.interpolation import interpolate_frames
 from models.common.zero_init import zero_init
 from pipelines import api
 from pipelines.clips import parallax
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.footage import guidance
-from pipelines.params import Parallax, Rendered
+from pipelines.params import Adaptation, Parallax, Rendered
 from pipelines.priors import computed
 from pipelines.report.analysis import statistics, tables
 
@@ -65,7 +66,8 @@ Variant = Callable[[Case], np.ndarray]
 def shipped(case: Case) -> np.ndarray:
     """Restore with the whole system, which includes Ada-VSR's adaptation."""
     model = api.load(case.weights, device="cpu")
-    steps = {"ada_lite": 20, "ada_vsr_collage": 5}.get(case.weights)
+    adaptation = registry.weights(model.network.name)[case.weights].adaptation
+    steps = Adaptation.model_validate(adaptation).steps if adaptation else None
     adapt = guidance.adapting(model.network, model.checkpoint, steps, "cpu")
     return case.restored(adapt(guidance.InMemory(list(case.lr)), len(case.lr)))
 

@@ -341,6 +341,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
     published |= {name for name in models.names() if "lite" in name}
+    published |= {"ada_vsr"}  # shipped from the studies of claims
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)
@@ -360,6 +361,8 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         corpus, _, degradation = known.trained_on.partition("/")
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
+        elif found.shipped and "lite" not in name:
+            assert (name, corpus) == (f"{network.name}_collage", "collage_short")
         elif found.shipped:
             assert name == network.name
             assert corpus in ("edited", "edited_long", "sharp", "objects", "sets")

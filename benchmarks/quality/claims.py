@@ -137,13 +137,12 @@ def kept() -> list[claims.Finding]:
 def _print_by_corpus(file: Path) -> None:
     """Print a row for each claim on each corpus, with the scores of both sides and the baseline."""
     rows = pd.read_csv(file, dtype={"clip": str}).dropna()
-    # Claims are judged under a corpus's first protocol; `space_time` comes with two more.
-    rows = rows[rows.protocol == rows.groupby("corpus").protocol.transform("first")]
     baseline = rows[rows.method.isin(_shipped(file.stem).baselines)]
-    means = baseline.groupby(["corpus", "degradation", "metric"]).value.mean()
-    for corpus in rows.corpus.unique():
+    means = baseline.groupby(["corpus", "degradation", "protocol", "metric"]).value.mean()
+    for corpus, first_protocol in rows.drop_duplicates("corpus")[["corpus", "protocol"]].to_numpy():
         for finding in findings(file, corpus):
-            plain = means[corpus, finding.claim.degradation, finding.claim.metric]
+            claim = finding.claim
+            plain = means[corpus, claim.degradation, claim.protocol or first_protocol, claim.metric]
             scores = map(finding.metric.write, (*(finding.means or ()), plain))
             row(finding.key, corpus, *scores, *finding.cells()[3:])
 

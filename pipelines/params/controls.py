@@ -107,6 +107,14 @@ def _changed(one: Settings, other: Settings) -> list[str]:
     return [key for key in one | other if one.get(key) != other.get(key) and key not in seeds]
 
 
+def recipe_and_seeds(params: Params, name: str) -> tuple[str, str]:
+    """Return a network's `settings` as two JSON texts: all but the seeds, and the seeds."""
+    network = settings(params, name)
+    seeds = _seeds(network)
+    recipe = {key: value for key, value in network.items() if key not in seeds}
+    return json.dumps(recipe, sort_keys=True), json.dumps(seeds, sort_keys=True)
+
+
 def by_seed(params: Params, side: Sequence[str]) -> list[str]:
     """Sort the experiments of a side by their seeds, which pairs them with the other side's."""
     return sorted(side, key=lambda name: list(_seeds(settings(params, name)).values()))

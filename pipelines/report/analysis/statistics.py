@@ -10,7 +10,7 @@ from typing import Literal
 
 from scipy.special import stdtrit
 
-from pipelines.params import Params
+from pipelines.params import Params, controls
 from pipelines.results import Cell
 from pipelines.support.errors import VSRError
 
@@ -139,13 +139,13 @@ def seed_of(params: Params, experiment: str) -> int | None:
 def replicates(params: Params) -> dict[str, tuple[str, ...]]:
     """Group the experiments that differ only in their seed, keyed by each group's first name.
 
-    Experiments with the same seed are the same training, so only the first counts. Groups of one
-    are left out.
+    The seeds of initial checkpoints count too, as they do in a claim. Experiments with the same
+    seeds are the same training, so only the first counts. Groups of one are left out.
     """
-    groups: dict[str, dict[int | None, str]] = {}
+    groups: dict[tuple[str, str], dict[str, str]] = {}
     for name, experiment in params.experiments.items():
-        settings = experiment.model_copy(update={"seed": None}).model_dump_json()
-        groups.setdefault(settings, {}).setdefault(seed_of(params, name), name)
+        recipe, seeds = controls.recipe_and_seeds(params, name)
+        groups.setdefault((experiment.profile, recipe), {}).setdefault(seeds, name)
     return {
         names[0]: names
         for names in (tuple(group.values()) for group in groups.values())

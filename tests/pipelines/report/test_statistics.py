@@ -179,6 +179,20 @@ def test_experiments_that_differ_by_their_seed_alone_are_replicates() -> None:
     assert replicates(_params()) == {}
 
 
+def test_experiments_that_start_from_replicates_are_replicates() -> None:
+    params = _params(
+        second={"seed": 1},
+        blurred={"degradation": "bd_x4", "seed": 2},
+        from_first={"start": "basicvsr_bi"},
+        from_second={"start": "second"},
+        from_blurred={"start": "blurred"},
+    )
+    assert replicates(params) == {
+        "basicvsr_bi": ("basicvsr_bi", "second"),
+        "from_first": ("from_first", "from_second"),
+    }
+
+
 def _cell(psnr: float, **changes: object) -> Cell:
     scores = {"metrics": {"psnr": psnr}, "frames": 1, "clips": {}}
     values = {

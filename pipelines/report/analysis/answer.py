@@ -9,7 +9,6 @@ from statistics import fmean
 from types import MappingProxyType
 
 from rich.console import Group, RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from pipelines import metrics
@@ -19,6 +18,7 @@ from pipelines.report.analysis.overview import difference
 from pipelines.report.analysis.statistics import FEWEST, LEVEL, Difference, Spread, spread
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
+from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.results import Cell, Scores
 
 QUESTION = (
@@ -343,14 +343,6 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
         return Text("No test pair has results of two methods yet.")
     corpora = {ranking.pair.corpus for ranking in found}
     first = found[0]
-    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
-    for name, right in [
-        ("", False),
-        ("best, runner-up", False),
-        (" ".join(filter(None, (first.metric.label, first.metric.unit))), True),
-    ]:
-        table.add_column(name, no_wrap=True, justify="right" if right else "left")
-    table.add_column(f"over {first.reference}", no_wrap=True, justify="right")
     costs = [
         (
             "per frame",
@@ -363,8 +355,9 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
             ("GMAC", lambda cell: facts.human(cell.cost.gmacs) if cell.cost else "–"),
             ("parameters", lambda cell: f"{cell.cost.parameters:,}" if cell.cost else "–"),
         ]
-    for name, _ in costs:
-        table.add_column(name, no_wrap=True, justify="right")
+    metric = " ".join(filter(None, (first.metric.label, first.metric.unit)))
+    headings = ["", "best, runner-up", metric, f"over {first.reference}", *dict(costs)]
+    table = terminal_table(headings, figures=range(2, len(headings)))
     for ranking in found:
         label = ranking.pair.degradation if len(corpora) == 1 else ranking.pair.label
         for place, contender in enumerate((ranking.best, ranking.second)):

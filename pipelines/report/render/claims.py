@@ -7,11 +7,11 @@ import io
 from collections.abc import Sequence
 
 from rich.console import Group
-from rich.table import Table
 from rich.text import Text
 
 from pipelines.report.analysis import claims
 from pipelines.report.analysis.claims import Finding
+from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.render import formats, latex
 from pipelines.support.spreadsheets import as_text
 
@@ -27,9 +27,7 @@ def footnotes(found: Sequence[Finding]) -> dict[str, int]:
 def terminal(found: Sequence[Finding]) -> Group:
     """Render the findings for a terminal, with their conditions as footnotes."""
     notes = footnotes(found)
-    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
-    for place, column in enumerate(claims.COLUMNS):
-        table.add_column(column, justify="right" if 2 <= place <= 4 else "left", no_wrap=place > 0)
+    table = terminal_table(claims.COLUMNS, figures=range(2, 5))
     for finding in found:
         title, *values, verdict = finding.cells()
         table.add_row(

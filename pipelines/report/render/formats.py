@@ -14,6 +14,7 @@ from rich.text import Text
 from pipelines.params import Params
 from pipelines.report.analysis import answer, footage
 from pipelines.report.analysis.tables import Entry, Place, Row, Table, named, suite
+from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.papers import verdicts
 from pipelines.results import Cell
 
@@ -188,9 +189,7 @@ def _width(columns: Sequence[Column]) -> int:
 
 
 def _rich_table(columns: Sequence[Column]) -> RichTable:
-    table = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False)
-    for place, (head, _) in enumerate(columns):
-        table.add_column(head, no_wrap=True, justify="right" if place else "left")
+    table = terminal_table((head for head, _ in columns), figures=range(1, len(columns)))
     for cells in zip(*(cells for _, cells in columns), strict=True):
         table.add_row(*cells)
     return table
@@ -221,9 +220,8 @@ def show_tables(params: Params, cells: Sequence[Cell], console: Console) -> None
 def show_verdicts(params: Params, cells: Sequence[Cell], console: Console) -> None:
     """Print how many published figures are reproduced, and the verdict on each, if any."""
     if judged := verdicts.of_results(params, cells):
-        table = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False, show_header=False)
-        for _ in range(4):
-            table.add_column(no_wrap=len(table.columns) < 3)
+        table = terminal_table([""] * 4, figures=())
+        table.show_header = False
         for item in judged:
             method, pair, metric, measured, published, verdict, _ = item.cells()
             table.add_row(

@@ -129,6 +129,16 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     )
 
 
+def test_long_names_wrap_and_leave_the_figures_whole(params, cells):
+    (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
+    one = replace(one, ranked=(replace(one.best, method="Q" * 70), one.second))
+    console = Console(file=io.StringIO(), width=80)
+    console.print(answer.terminal([one], 80))
+    table = console.file.getvalue().partition("±:")[0]
+    assert "…" not in table and table.count("Q") == 70
+    assert f"{one.best.value:.2f}" in table and answer.gained(one.metric, one.best.gain) in table
+
+
 def test_the_fastest_method_that_is_as_good_is_recommended(
     params: Params, cells: list[reading.Cell]
 ) -> None:

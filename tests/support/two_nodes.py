@@ -12,7 +12,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
@@ -92,7 +92,7 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
         hide = " && ".join(f"mount -t tmpfs none '{path}'" for path in (*CODE, hidden))
         try:
             start("head", *head, "--include-dashboard", "false", *common)
-            wait(address, folder)
+            _wait_for_node(started[0], Path(folder, "head.log"))
             start("second", "unshare", "-m", "sh", "-c", f"{hide} && exec {' '.join(second)}")
             yield {
                 "RAY_ADDRESS": address,
@@ -112,12 +112,12 @@ def _kill(process: subprocess.Popen[bytes]) -> None:
     process.wait()
 
 
-def wait(address: str, folder: str) -> None:
-    """Until something listens."""
-    host, _, port = address.rpartition(":")
-    for _ in range(300):
-        with socket.socket() as tried:
-            if not tried.connect_ex((host, int(port))):
+def _wait_for_node(process: subprocess.Popen[bytes], log: Path) -> None:
+    """Wait until `ray start` has its raylet. The head's port answers earlier, too soon to join."""
+    deadline = time.monotonic() + 120
+    while process.poll() is None and time.monotonic() < deadline:
+        with suppress(psutil.NoSuchProcess):
+            if any(child.name() == "raylet" for child in psutil.Process(process.pid).children()):
                 return
         time.sleep(0.1)
-    raise AssertionError(Path(folder, "head.log").read_text())
+    raise AssertionError(log.read_text())

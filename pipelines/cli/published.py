@@ -122,10 +122,12 @@ def _overview() -> Iterator[str]:
         name: catalogue.SHIPPED[name].purpose + " (the default)" * (name == default.DEFAULT)
         for name in catalogue.newest(catalogue.SHIPPED)
     }
-    theirs = {}
+    by_purpose: dict[str, list[str]] = {}
     for network, purpose in catalogue.PURPOSES.items():
         first, *others = registry.weights(network)
-        theirs[f"{network}_… ({len(others) + 1})" if others else first] = purpose
+        label = f"{network}_… ({len(others) + 1})" if others else first
+        by_purpose.setdefault(purpose, []).append(label)
+    theirs = {", ".join(labels): purpose for purpose, labels in by_purpose.items()}
     width = max(map(len, ours | theirs))
     for heading, rows in ("In the package", ours), ("Downloaded on first use", theirs):
         yield f"{heading:{width + 4}}for"

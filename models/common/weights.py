@@ -30,6 +30,7 @@ class Published:
             otherwise.
         prior: the model of the prior that it was trained with, as under `priors` in params.yaml.
         adaptation: how it adapts to each clip, as `adaptation` in a profile.
+        window: the frames per pass over footage, without overlap, if it drifts in longer passes.
     """
 
     url: str
@@ -43,6 +44,7 @@ class Published:
     reported: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
     prior: Mapping[str, object] | None = None
     adaptation: Mapping[str, object] | None = None
+    window: int | None = None
 
 
 def shipped(

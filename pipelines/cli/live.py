@@ -57,7 +57,7 @@ def restore(model: Model, options: FileOptions) -> None:
     from pipelines.clips import video
     from pipelines.clips.media.finishing import Finish, tap
     from pipelines.footage.estimate import announce
-    from pipelines.footage.pieces import Pieces, default_passes, restarts
+    from pipelines.footage.pieces import Pieces, chosen_passes, restarts
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.passes import is_recurrent
     from pipelines.restoring.restore import TooLarge
@@ -66,7 +66,7 @@ def restore(model: Model, options: FileOptions) -> None:
     network = model.network
     raw = options.raw
     matrix = options.matrix or "bt601"
-    window, overlap = default_passes(network, options.window, options.overlap)
+    window, overlap = chosen_passes(model, options.window, options.overlap)
     wanted = Wanted(options.scale, options.size, options.height, options.width)
     if matrix not in get_args(video.Matrix):
         raise unknown("matrix", matrix, get_args(video.Matrix))

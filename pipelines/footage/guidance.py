@@ -102,7 +102,7 @@ def guiding(
         if name is not None:
             raise VSRError(f"{network.name} uses no prior: omit --prior.")
         return lambda clip: (clip.frames(), {})
-    published = _published(network, weights)
+    published = registered(network, weights)
     if published and published.file in _INEFFECTIVE_PRIORS:
         say(_INEFFECTIVE_PRIORS[published.file])
     if name is None and masks is None:
@@ -206,7 +206,7 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
 
     record = _record(weights)
     settings = saved_network.adaptation(record) if record else None
-    published = _published(network, weights) if steps and settings is None else None
+    published = registered(network, weights) if steps and settings is None else None
     if published and published.adaptation:
         settings = params.Adaptation.model_validate(published.adaptation)
     if steps is not None and steps > 0:
@@ -240,12 +240,12 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
     return adapted_to
 
 
-def _published(network: Network, weights: Path | None) -> Published | None:
-    """The registered weights with this file's bytes, if they name a prior or an adaptation."""
+def registered(network: Network, weights: Path | None) -> Published | None:
+    """The registered weights with this file's bytes, if they name a prior, adaptation or window."""
     if weights is None or network.name not in registry.names():
         return None
     for known in registry.weights(network.name).values():
-        if (known.prior or known.adaptation) and sha256(weights) == known.sha256:
+        if (known.prior or known.adaptation or known.window) and sha256(weights) == known.sha256:
             return known
     return None
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from models import Network
 from pipelines import networks
 from pipelines.footage.folders import say
+from pipelines.footage.guidance import registered
 from pipelines.restoring import devices, prompts
 from pipelines.restoring.speed import Speed, check_precision, fastest_precision, is_emulated
 from pipelines.support.errors import VSRError
@@ -27,6 +28,7 @@ class Model:
         device: `cpu`, `cuda` or `mps`.
         speed: its precision, and whether it is compiled.
         method, prompt, denoise: as they were given to `load`.
+        window: the default frames per pass, if the weights need shorter passes than the network.
     """
 
     network: Network
@@ -36,6 +38,7 @@ class Model:
     method: str | None = None
     prompt: str | None = None
     denoise: float | None = None
+    window: int | None = None
 
     def __repr__(self) -> str:
         weights = self.checkpoint or "no weights"
@@ -89,7 +92,9 @@ def load(
     if denoise is not None:
         _blend_with_twin(network, checkpoint, denoise)
     prompts.tell(network, prompt)
-    return Model(network, checkpoint, device, speed, method, prompt, denoise)
+    known = registered(network, checkpoint)
+    window = known.window if known else None
+    return Model(network, checkpoint, device, speed, method, prompt, denoise, window)
 
 
 def _blend_with_twin(network: Network, checkpoint: Path | None, share: float) -> None:

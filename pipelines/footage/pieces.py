@@ -64,6 +64,13 @@ def default_passes(network: Network, window: int | None, overlap: int | None) ->
     return window, min(usual, (window - 1) // 2) if overlap is None else overlap
 
 
+def chosen_passes(model: Model, window: int | None, overlap: int | None) -> tuple[int, int]:
+    """Like `default_passes`, but the window of a model's weights comes before its network's."""
+    if window is None and model.window:
+        return model.window, overlap or 0
+    return default_passes(model.network, window, overlap)
+
+
 def restarts(network: Network) -> bool:
     """Whether a network is online and declares after how many frames its state may start anew."""
     return carries_state(network, tiled=False) and network.pass_frames is not None
@@ -99,7 +106,7 @@ class Divider:
 
     def __init__(self, model: Model, options: Options, memory: Memory | None = None) -> None:
         if options.protocol is None:
-            window, overlap = default_passes(model.network, options.window, options.overlap)
+            window, overlap = chosen_passes(model, options.window, options.overlap)
             self.asked = Pieces(
                 window,
                 overlap,
@@ -121,6 +128,7 @@ class Divider:
         # A compiled network keeps its window, because another length would recompile it.
         self._lengthens = (
             model.network.skips
+            and model.window is None
             and options.window is None
             and options.protocol is None
             and not model.speed.compile

@@ -8,8 +8,25 @@ from __future__ import annotations
 from models.backbones.any_scale import AnyScaleNetwork
 from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures
 from models.common.registry import register
+from models.common.weights import shipped
 from models.heads.dcgu import DCGU
 from models.heads.dcgu_version1 import DCGUVersion1
+
+WEIGHTS = shipped(
+    "basicvsr_plusplus_dcgu_collage",
+    "3634dc4754704fe926dba509eeafc18d2c8f954df10c099ec9aca7a7f71d3a8f",
+    "collage_short/any scale (1 to 4)",
+    "docs/systems.md",
+    options={
+        "channels": 16,
+        "groups": 2,
+        "hidden": 32,
+        "neighbours": 9,
+        "base": "bicubic",
+        "flow": "dis",
+    },
+    window=5,
+)
 
 
 @register("basicvsr_plusplus_dcgu")

@@ -116,10 +116,23 @@ def without_lucas_kanade(case: Case) -> np.ndarray:
         return unadapted(case)
 
 
+def without_search(case: Case) -> np.ndarray:
+    """Restore with DCGU's spatial filters alone, on the square window around each pixel."""
+    network = case.network()
+    unguided = {"points": "square", "gate": False, "gps": False, "range_filter": "none"}
+    square = models.create(network.name, **{**network.options, **unguided}).eval()
+    assert not square.load_state_dict(network.state_dict(), strict=False).missing_keys
+    return case.restored(square)
+
+
 _DCGU = {"DCGU's head": silenced("head.conv_last")}
 PARTS: dict[tuple[str, str], dict[str, Variant]] = {
     ("dcgu_lite", "bi_x4"): _DCGU,
     ("dcgu_lite", "bi_x2"): _DCGU,
+    ("basicvsr_plusplus_dcgu_collage", "bi_x4"): {
+        "DCGU's learned filters": silenced("head.filters.last"),
+        "DCGU's search, similarity and gate": without_search,
+    },
     ("dap_lite", "bi_x4"): {
         "DAP's learned offsets and attention": silenced("off.0.4", "off.1.4", "off.2.4", "query"),
         "Lucas-Kanade": without_lucas_kanade,

@@ -41,6 +41,9 @@ SHIPPED = {
     "lite_clean": Shipped("clean video", "lite", "lite_clean_1"),
     "lite_blind": Shipped("short clips of unknown degradation", "lite", "lite_blind_2"),
     "dcgu_lite": Shipped("clean video at any scale", "shipped", "dcgu_lite_2"),
+    "basicvsr_plusplus_dcgu_collage": Shipped(
+        "any scale, by DCGU's own network", "claims_dcgu", "dcgu_full_1", exact=True
+    ),
     "dap_lite": Shipped("clean streams, without delay", "shipped", "dap_lite_1"),
     "ada_lite": Shipped("twice the frame rate", "shipped", "ada_lite_2"),
     "ada_vsr_collage": Shipped(

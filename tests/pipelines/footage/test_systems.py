@@ -27,6 +27,8 @@ from pipelines.workspace import studies
 from tests.pipelines.footage.test_cluster import InProcess
 from tests.support.front_door import error, put
 
+DCGU = "basicvsr_plusplus_dcgu_collage"
+
 
 @pytest.fixture(autouse=True)
 def elsewhere(tmp_path, monkeypatch):
@@ -48,6 +50,7 @@ def psnr(restored, truth):
     [
         ("dcgu_lite", "bi_x1_5", 1.5, 2),
         ("dcgu_lite", "bi_x3", 3, 2),
+        (DCGU, "bi_x3", 3, 1.5),
         ("lite_fast", "bi_x2", 2, 1),
         ("lite_fast_v2", "bi_x2", 2, 1),
         ("sdatc_lite", "crf25_x4", 4, 0.3),
@@ -85,6 +88,22 @@ def test_ada_vsr_loses_without_its_adaptation():
     adapted, fixed = (api.restore(model, lr, api.Options(adapt=count)) for count in (5, None))
     bicubic = knockouts.bicubic(knockouts.Case("ada_vsr_collage", lr, {}, truth.shape[1:3]))
     assert psnr(adapted, truth) - 0.1 > psnr(fixed, truth) > psnr(bicubic, truth) + 1
+
+
+def test_dcgu_loses_without_each_of_its_parts():
+    ((case, truth),) = knockouts.degraded_cases(DCGU, "bi_x4", [pan()])
+    whole = psnr(knockouts.shipped(case), truth)
+    for part, without in knockouts.PARTS[DCGU, "bi_x4"].items():
+        assert psnr(without(case), truth) < whole - 0.1, part
+
+
+def test_dcgu_restores_footage_in_the_passes_of_its_study():
+    passes = studies.shipped()["claims_dcgu"].tree["tests"]["corpora"]["vid4"]["passes"]
+    model, lr = api.load(DCGU), np.concatenate([pan(16), pan(16)[::-1]])
+    default, studied, whole = (
+        api.restore(model, lr, api.Options(**options)) for options in ({}, passes, {"window": 10})
+    )
+    assert np.array_equal(default, studied) and not np.array_equal(default, whole)
 
 
 def test_ada_vsr_adapts_to_footage_as_in_its_study():

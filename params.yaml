@@ -57,7 +57,6 @@ baselines:                        # methods that are not trained here
   bicubic: {method: bicubic, profile: published, prior: none}
   lite_clean: {method: lite, profile: shipped, prior: none, weights: lite_clean}
   lite_video: {method: lite_video, profile: shipped, prior: none, weights: lite_video}
-  dcgu_lite: {method: dcgu_lite, profile: shipped, prior: none, weights: dcgu_lite}
   dcgu_collage: {method: basicvsr_plusplus_dcgu, profile: claims, prior: none, weights: basicvsr_plusplus_dcgu_collage}
   dap_lite: {method: dap_lite, profile: shipped, prior: none, weights: dap_lite}
   ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
@@ -78,7 +77,7 @@ tests:                            # all experiments and baselines are tested on 
 suites:                           # the tables of the report
   downscaled:
     title: Bicubic downscaling, restored with and without masks, later frames and a head for any scale
-    methods: [bicubic, lite_clean, dcgu_lite, dcgu_collage, dap_lite, seem_lite_sam, seem_lite_segments, basicvsr_bi, basicvsr_muon]
+    methods: [bicubic, lite_clean, dcgu_collage, dap_lite, seem_lite_sam, seem_lite_segments, basicvsr_bi, basicvsr_muon]
     corpora: [parallax]
     degradations: [bi_x4]
     metrics: [psnr, ssim]

@@ -94,12 +94,14 @@ def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
 
 
 def set_layout(network: nn.Module, layout: torch.memory_format) -> None:
-    """Convert the weights of 2D convolutions to a memory format such as channels-last, in place.
+    """Convert the weights of convolutions to a memory format such as channels-last, in place.
 
-    Their outputs then have the same format.
+    Their outputs then have the same format. `torch.channels_last_3d` applies to 3D convolutions,
+    and any other format to 2D ones.
     """
+    dimensions = 5 if layout == torch.channels_last_3d else 4
     for parameter in network.parameters():
-        if parameter.dim() == 4:
+        if parameter.dim() == dimensions:
             parameter.data = parameter.data.contiguous(memory_format=layout)
 
 

@@ -65,6 +65,7 @@ def accelerate(network: Network, speed: Speed) -> Network:
     planar = (on_apple or on_gpu and speed.precision == "float32") and not speed.channels_last
     networks.set_layout(network, torch.contiguous_format if planar else torch.channels_last)
     if not (on_gpu or on_apple or speed.compile):
+        networks.set_layout(network, torch.channels_last_3d)
         use_native(network)
         load_native()
     if speed.compile and isinstance(network, OnlineNetwork) and on_gpu:

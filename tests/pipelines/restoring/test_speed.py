@@ -184,6 +184,16 @@ def test_parts_are_compiled_once(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
+def test_3d_convolutions_run_channels_last_with_the_same_result():
+    torch.manual_seed(0)
+    temporal = models.create("ada_tsr", channels=8, blocks=1)
+    nn.init.normal_(temporal.last.weight, std=0.1)
+    frames = to_tensor(clip())[None]
+    plain = temporal(frames)
+    torch.testing.assert_close(accelerate(temporal, Speed())(frames), plain)
+    assert temporal.last.weight.is_contiguous(memory_format=torch.channels_last_3d)
+
+
 def test_a_missing_compiler() -> None:
     told = r"^this machine cannot compile the network \(InvalidCxxCompiler: No working C\+\+ compiler.*\): install a C\+\+ compiler"
     with pytest.raises(VSRError, match=told), running(Speed(compile=True), "cpu"):

@@ -58,7 +58,7 @@ baselines:                        # methods that are not trained here
   lite_clean: {method: lite, profile: shipped, prior: none, weights: lite_clean}
   lite_video: {method: lite_video, profile: shipped, prior: none, weights: lite_video}
   dcgu_collage: {method: basicvsr_plusplus_dcgu, profile: claims, prior: none, weights: basicvsr_plusplus_dcgu_collage}
-  dap_lite: {method: dap_lite, profile: shipped, prior: none, weights: dap_lite}
+  dap_collage: {method: dap_64, profile: claims, prior: none, weights: dap_64_collage}
   ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
   ada_vsr_fixed: {method: ada_vsr, profile: claims_meta, prior: none, weights: ada_vsr_collage}
   seem_lite_sam: {method: seem_lite, profile: shipped, prior: sam_tiny, weights: seem_lite}
@@ -77,7 +77,7 @@ tests:                            # all experiments and baselines are tested on 
 suites:                           # the tables of the report
   downscaled:
     title: Bicubic downscaling, restored with and without masks, later frames and a head for any scale
-    methods: [bicubic, lite_clean, dcgu_collage, dap_lite, seem_lite_sam, seem_lite_segments, basicvsr_bi, basicvsr_muon]
+    methods: [bicubic, lite_clean, dcgu_collage, dap_collage, seem_lite_sam, seem_lite_segments, basicvsr_bi, basicvsr_muon]
     corpora: [parallax]
     degradations: [bi_x4]
     metrics: [psnr, ssim]
@@ -101,7 +101,7 @@ suites:                           # the tables of the report
     metrics: [psnr, ssim]
   buffers:
     title: Rendered at low resolution, guided by the renderer's buffers
-    methods: [bicubic, dap_lite, rdg_lite]
+    methods: [bicubic, dap_collage, rdg_lite]
     corpora: [parallax]
     degradations: [rendered]
     metrics: [psnr, ssim]

@@ -4,6 +4,15 @@ from __future__ import annotations
 
 from models.backbones.dap import DAP
 from models.common.registry import register
+from models.common.weights import shipped
+
+WEIGHTS = shipped(
+    "dap_64_collage",
+    "85de2ec8eb183627702ca83b06cd7cc7bbd0db661966e80123711db3a8f38f43",
+    "collage_short/bi_x4",
+    "docs/systems.md",
+    options={"channels": 32, "encoder_channels": 16, "levels": 3, "base": "bicubic", "aided": True},
+)
 
 
 @register("dap_64")

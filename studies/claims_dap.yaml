@@ -40,4 +40,5 @@ claims:                           # each is judged on the clips of all tested co
                           published: {with: 29.66, without: 28.59, source: ablation}}
   dap_attention_over_offsets: {title: DAP's attention adds to its offsets, with: [dap_full_1, dap_full_2, dap_full_3],
                                without: [dap_aligned_1, dap_aligned_2, dap_aligned_3], degradation: bi_x4, metric: psnr,
-                               published: {with: 29.97, without: 29.66, source: ablation}}
+                               published: {with: 29.97, without: 29.66, source: ablation},
+                               note: Attention comes with four samples per pixel instead of one}

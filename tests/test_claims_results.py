@@ -38,7 +38,7 @@ def test_the_readme_has_each_verdict(paper, system):
     lines = (checkout.SHIPPED / "README.md").read_text().splitlines()
     (row,) = (line for line in lines if line.startswith(f"| {system} |"))
     file = claims.RESULTS / f"claims_{paper}.csv"
-    verdicts = {each.verdict for each in claims.findings(file)} if file in FILES else {"none yet"}
+    verdicts = {each.verdict for each in claims.findings(file)}
     assert all(verdict in row.split("|")[-2] for verdict in verdicts)
 
 

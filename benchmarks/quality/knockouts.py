@@ -137,6 +137,10 @@ PARTS: dict[tuple[str, str], dict[str, Variant]] = {
         "DAP's learned offsets and attention": silenced("off.0.4", "off.1.4", "off.2.4", "query"),
         "Lucas-Kanade": without_lucas_kanade,
     },
+    ("dap_64_collage", "bi_x4"): {
+        "DAP's learned offsets": silenced("off.0.4", "off.1.4", "off.2.4"),
+        "DAP's attention weights": silenced("attn.0.q", "attn.1.q", "fuse.q"),
+    },
     ("ada_lite", "bi_x4_t2"): {
         "adaptation": unadapted,
         "adaptation and the temporal network": silenced("tsr.last"),

@@ -45,6 +45,9 @@ SHIPPED = {
         "any scale, by DCGU's own network", "claims_dcgu", "dcgu_full_1", exact=True
     ),
     "dap_lite": Shipped("clean streams, without delay", "shipped", "dap_lite_1"),
+    "dap_64_collage": Shipped(
+        "clean streams, by DAP's own network", "claims_dap", "dap_full_1", exact=True
+    ),
     "ada_lite": Shipped("twice the frame rate", "shipped", "ada_lite_2"),
     "ada_vsr_collage": Shipped(
         "twice the frame rate, by Ada-VSR's own network", "claims_ada_vsr", "ada_meta_1", exact=True

@@ -83,8 +83,8 @@ def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
     loaded = params.load(checkout.SHIPPED / "params.yaml")
     assert costs.stages(loaded) <= 350
     methods = {each.method for each in loaded.tested.values()}
-    assert methods >= {f"{paper.removesuffix('_vsr')}_lite" for paper in PAPERS if paper != "dcgu"}
-    assert methods >= {"basicvsr_plusplus_dcgu", "ada_vsr"}  # confirmed claims
+    assert methods >= {"ada_lite", "rdg_lite", "seem_lite", "sdatc_lite", "star_lite"}
+    assert methods >= {"basicvsr_plusplus_dcgu", "dap_64", "ada_vsr"}  # confirmed claims
     consumed = {
         (each.method, loaded.priors[each.prior].backend)
         for each in loaded.tested.values()

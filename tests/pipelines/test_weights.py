@@ -341,7 +341,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
     published |= {name for name in models.names() if "lite" in name}
-    published |= {"ada_vsr", "basicvsr_plusplus_dcgu"}  # shipped from the studies of claims
+    published |= {"ada_vsr", "basicvsr_plusplus_dcgu", "dap_64"}  # from the studies of claims
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)

@@ -51,6 +51,7 @@ def psnr(restored, truth):
         ("dcgu_lite", "bi_x1_5", 1.5, 2),
         ("dcgu_lite", "bi_x3", 3, 2),
         (DCGU, "bi_x3", 3, 1.5),
+        ("dap_64_collage", "bi_x4", 4, 1.5),
         ("lite_fast", "bi_x2", 2, 1),
         ("lite_fast_v2", "bi_x2", 2, 1),
         ("sdatc_lite", "crf25_x4", 4, 0.3),
@@ -95,6 +96,13 @@ def test_dcgu_loses_without_each_of_its_parts():
     whole = psnr(knockouts.shipped(case), truth)
     for part, without in knockouts.PARTS[DCGU, "bi_x4"].items():
         assert psnr(without(case), truth) < whole - 0.1, part
+
+
+def test_dap_loses_without_its_offsets_but_not_with_uniform_attention():
+    ((case, truth),) = knockouts.degraded_cases("dap_64_collage", "bi_x4", [pan()])
+    variants = knockouts.shipped, *knockouts.PARTS["dap_64_collage", "bi_x4"].values()
+    whole, unaligned, uniform = (psnr(variant(case), truth) for variant in variants)
+    assert unaligned < whole - 0.2 and 0 < abs(whole - uniform) < 0.05
 
 
 def test_dcgu_restores_footage_in_the_passes_of_its_study():

@@ -50,7 +50,7 @@ def keep(workspace: Path) -> Path:
 
     Raises:
         VSRError: the workspace is not that of a shipped study `claims_*`, trained or tested
-            otherwise than the study does, or has a claim without a result.
+            otherwise than the study does, or has a claim without a result or a parameter count.
     """
     loaded = params.load(workspace / "params.yaml")
     names = [name for name in loaded.suites if name in studies.shipped()]
@@ -69,6 +69,9 @@ def keep(workspace: Path) -> Path:
             raise VSRError(f"{workspace}: {finding.why}: run `dvc repro` there.")
     rows = overview.long(loaded, tables.tested_pairs(loaded), list(loaded.tested), cells)
     counts = rows[rows.metric == "parameters"].drop_duplicates("method")
+    counted = {claim.with_[0] for claim in loaded.claims.values()}
+    if missing := sorted(counted - set(counts.method)):
+        raise VSRError(f"{workspace}: {missing[0]} is not measured: run `dvc repro` there.")
     of_clips = rows[rows["clip"].fillna("") != ""]
     RESULTS.mkdir(exist_ok=True)
     file = RESULTS / f"{names[0]}.csv"

@@ -571,6 +571,9 @@ dap_64:                         # WACV 2023; the authors published no code, so s
       losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]
       validate_every: 550
       validate_on: {frames: 8, crop: 48}
+  claims_uniform:
+    options: {<<: *claims_dap, uniform: true}
+    training: *claims_dap_training
   claims_offsets:
     options: {<<: *claims_dap, attention: false}
     training: *claims_dap_training

@@ -81,7 +81,7 @@ class Encoder(nn.Module):
 class DeformableAttention(nn.Module):
     """Samples features of the previous frame at given offsets and combines them by attention.
 
-    Without attention there is one sample, which is returned as it is.
+    Without attention, the samples are averaged.
 
     Args:
         channels: width of queries and keys.
@@ -110,7 +110,9 @@ class DeformableAttention(nn.Module):
         """
         value = self.v(values)
         if not self.attention:
-            return flow_warp(value, offsets, "border")
+            if offsets.shape[1] == 2:
+                return flow_warp(value, offsets, "border")
+            return _sample(value, offsets).mean(1).permute(0, 3, 1, 2)
         query = self.q(current).permute(0, 2, 3, 1)
         scores = (_sample(self.k(previous), offsets) * query[:, None]).sum(
             -1, keepdim=True
@@ -189,6 +191,8 @@ class DAP(OnlineNetwork, OwnInitialisation):
         aided: whether the offsets get two aids for a short training, which the paper does not have:
             `learn` returns the loss `warping`, and `initial: near_base` sets the first layer of
             each offset predictor to a cost volume.
+        uniform: whether the samples are averaged instead of weighted. Unlike `attention: false`,
+            this keeps their number, so it is the control for the attention weights alone.
 
     Raises:
         ValueError: an option has an invalid value, or `pyramid` is set without `offsets`.
@@ -210,6 +214,7 @@ class DAP(OnlineNetwork, OwnInitialisation):
         attention: bool = True,
         base: str = "bilinear",
         aided: bool = False,
+        uniform: bool = False,
     ) -> None:
         super().__init__()
         check_positive(
@@ -221,7 +226,12 @@ class DAP(OnlineNetwork, OwnInitialisation):
             blocks=blocks,
         )
         check_booleans(
-            self.name, offsets=offsets, pyramid=pyramid, attention=attention, aided=aided
+            self.name,
+            offsets=offsets,
+            pyramid=pyramid,
+            attention=attention,
+            aided=aided,
+            uniform=uniform,
         )
         if channels % 4:
             raise ValueError(
@@ -239,6 +249,7 @@ class DAP(OnlineNetwork, OwnInitialisation):
         self.aided = aided
         self.enc = Encoder(encoder_channels, levels)
         samples = samples if attention else 1
+        weighted = attention and not uniform
         initial_offsets = torch.tensor(INITIAL_OFFSETS[:samples]).float().view(1, 2 * samples, 1, 1)
         self.register_buffer("initial_offsets", initial_offsets, persistent=False)
         predicting_levels = levels if pyramid else int(offsets)
@@ -246,10 +257,10 @@ class DAP(OnlineNetwork, OwnInitialisation):
             offset_predictor(encoder_channels, samples) for _ in range(predicting_levels)
         )
         self.attn = nn.ModuleList(
-            DeformableAttention(encoder_channels, encoder_channels, attention)
+            DeformableAttention(encoder_channels, encoder_channels, weighted)
             for _ in range(predicting_levels - 1)
         )
-        self.fuse = DeformableAttention(encoder_channels, channels, attention)
+        self.fuse = DeformableAttention(encoder_channels, channels, weighted)
         self.body_in = nn.Conv2d(3 + encoder_channels + channels, channels, 3, padding=1)
         self.body = nn.Sequential(*(IMDB(channels) for _ in range(blocks)))
         self.head_h = nn.Conv2d(channels, channels, 3, padding=1)

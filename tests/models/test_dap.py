@@ -9,6 +9,7 @@ import torch
 import models
 from models import Network
 from models.backbones.dap import DAP, IMDB, INITIAL_OFFSETS, warping_error
+from models.common.zero_init import zero_init
 from pipelines.restoring.cost import cost
 from tests.references.plain_layers import State, as_arrays, convolve, leaky, stretch, warp
 from tests.support.networks.lively import liven
@@ -260,3 +261,12 @@ def test_the_aids_change_the_training_and_not_the_network() -> None:
     aided.learn(clip)["warping"].backward()
     assert all(predictor[0].weight.grad.any() for predictor in aided.off)
     assert aided.head_img.weight.grad is None
+
+
+def test_the_mean_of_the_samples_is_attention_with_equal_weights():
+    whole, uniform, clip = small(), small(uniform=True), torch.rand(1, 3, 3, 8, 12).double()
+    assert not uniform.load_state_dict(whole.state_dict(), strict=False).missing_keys
+    assert not torch.allclose(whole(clip), uniform(clip), atol=1e-6)
+    for attention in (*whole.attn, whole.fuse):
+        zero_init(attention.q)
+    assert torch.allclose(whole(clip), uniform(clip), atol=1e-12)

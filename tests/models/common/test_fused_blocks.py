@@ -9,6 +9,7 @@ from torch import nn
 
 from models import safmn, smfanet
 from models.backbones import rdg
+from models.diffusion.star import video_unet
 from models.native.convolution import use_native
 
 BLOCKS = {
@@ -47,3 +48,26 @@ def test_a_users_subclass_or_namesake_keeps_its_forward():
     network = nn.Sequential(subclass(4), namesake())
     use_native(network)
     assert [type(block) for block in network] == [subclass, namesake]
+
+
+@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
+@pytest.mark.parametrize(
+    ("clips", "frames", "channels", "size"),
+    [(1, 1, 4, (1, 1)), (2, 3, 20, (5, 7)), (1, 4, 64, (2, 9)), (1, 2, 68, (3, 3))],
+)
+def test_stars_blocks_are_the_plain_ones(clips, frames, channels, size, layout):
+    torch.manual_seed(0)
+    x = torch.randn(clips * frames, channels, *size).contiguous(memory_format=layout)
+    conditioning = video_unet.Conditioning(None, None, frames)
+    for fast, features, *others in (
+        (video_unet.TemporalConv(channels, 1), x, conditioning),
+        (video_unet.GatedGELU(channels, 4 * channels), x.flatten(2).mT),
+    ):
+        for parameter in fast.eval().parameters():
+            nn.init.normal_(parameter, std=0.3)
+        expected = copy.deepcopy(fast).double()(features.double(), *others)
+        use_native(fast)
+        assert "native.blocks" in type(fast).__module__
+        assert fast(features, *others).requires_grad
+        with torch.no_grad():
+            assert torch.allclose(fast(features, *others).double(), expected, atol=1e-4)

@@ -110,7 +110,7 @@ def _count(
     if size is not None:
         inputs["size"] = size
     try:
-        with torch.no_grad(), abridged() as rounds, counter, ShapesOnly():
+        with torch.no_grad(), abridged() as rounds, _KnownShapes(), counter, ShapesOnly():
             counter.flop_registry = {
                 key: partial(_repeated, rounds, formula)
                 for key, formula in counter.flop_registry.items()
@@ -152,6 +152,50 @@ class ShapesOnly(TorchDispatchMode):
             case aten.leaky_relu_.default | aten.relu_.default:
                 return args[0]
         return operation(*args, **(kwargs or {}))
+
+
+class _KnownShapes(TorchDispatchMode):
+    """A dispatch mode that works out an operation's result on meta tensors once for given shapes.
+
+    Networks repeat their operations for every block and frame. Enter it before the counter, which
+    then still sees each repetition.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._results: dict[object, Tensor | tuple[Tensor, ...]] = {}
+
+    def __torch_dispatch__(
+        self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
+    ) -> Any:
+        kwargs = kwargs or {}
+        if operation.is_view or operation._schema.is_mutable:
+            return operation(*args, **kwargs)
+        key = operation, _without_data([args, *kwargs.items()])
+        if key in self._results:
+            known = self._results[key]
+            return _empty_like(known) if isinstance(known, Tensor) else (*map(_empty_like, known),)
+        result = operation(*args, **kwargs)
+        parts = result if isinstance(result, tuple) else [result]
+        if all(isinstance(part, Tensor) and part.is_meta for part in parts):
+            # Copies, because the network may reshape its result in place.
+            copies = (*map(_empty_like, parts),)
+            self._results[key] = copies if isinstance(result, tuple) else copies[0]
+        return result
+
+
+def _without_data(argument: object) -> object:
+    """Return what a result's shape and type can depend on, in hashable form."""
+    if isinstance(argument, Tensor):
+        # The values of an index on the CPU can decide a shape, so it matches nothing.
+        return (argument.shape, argument.stride(), argument.dtype) if argument.is_meta else object()
+    if isinstance(argument, list | tuple):
+        return tuple(map(_without_data, argument))
+    return repr(argument)  # tells 1 from 1.0
+
+
+def _empty_like(tensor: Tensor) -> Tensor:
+    return torch.empty_strided(tensor.shape, tensor.stride(), dtype=tensor.dtype, device="meta")
 
 
 def _deform_operator(network: Network) -> object:

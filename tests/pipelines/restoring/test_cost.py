@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 import torch
 from torch import Tensor
+from torch.utils.flop_counter import FlopCounterMode
 
 import models
 from models import Network
@@ -35,6 +36,13 @@ def test_cost_of_long_clips_is_that_of_counting_every_frame() -> None:
     network = small().to("meta")
     total, _ = _count(network, 14, 20, 24, None)
     assert cost(network, 20, 24, frames=14)["gmacs"] == pytest.approx(total / 14 / 2e9, rel=1e-12)
+
+
+def test_repeated_operations_count_as_they_do_on_real_tensors():
+    network = models.create("dap_64", channels=8, encoder_channels=4, levels=2, blocks=2)
+    with torch.no_grad(), FlopCounterMode(display=False) as counter:
+        network(torch.rand(1, 3, 3, 10, 14))
+    assert cost(network, 10, 14, frames=3)["gmacs"] == counter.get_total_flops() / 6e9
 
 
 def test_bicubic_costs_nothing() -> None:

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Generic, cast
+from typing import TYPE_CHECKING, ClassVar, Generic, cast
 
 import ray
 from ray import ObjectRef, ObjectRefGenerator
@@ -54,9 +54,10 @@ _DOUBLING_SECONDS = 1.0
 """The pool may double in size after each such period, so short work starts no needless actors."""
 
 _SHARING_SECONDS = 10.0
-"""How long a new pool keeps to its share of the cores, leaving the rest to parallel stages.
+"""How long a stage keeps to its share of the cores, leaving the rest to parallel stages.
 
-An actor started in a gap between their pools would only cost its startup time.
+An actor started in a gap between their pools would only cost its startup time. The time counts from
+the stage's first clip, so its later pools do not wait again.
 """
 
 _COUNT_SECONDS = 1.0
@@ -269,6 +270,9 @@ class Pool(Generic[Job, Result]):
     and whether each can write; a pool with the same factory may take them over.
     """
 
+    _stage_start: ClassVar[float | None] = None
+    """When the first pool of this process began its first clip."""
+
     def __init__(
         self,
         jobs: Mapping[str, Job],
@@ -333,7 +337,8 @@ class Pool(Generic[Job, Result]):
         """Start actors for waiting clips, up to a limit that doubles from two as time passes."""
         elapsed = 0.0 if self._first_start is None else time.monotonic() - self._first_start
         limit = min(self._max_actors, 2 ** min(1 + int(elapsed / _DOUBLING_SECONDS), 20))
-        if elapsed < _SHARING_SECONDS:
+        shared = 0.0 if Pool._stage_start is None else time.monotonic() - Pool._stage_start
+        if shared < _SHARING_SECONDS:
             limit = min(limit, self._share)
         while len(self.starting) < len(self.waiting) and self._actors() < limit:
             self._start_actor()
@@ -424,6 +429,7 @@ class Pool(Generic[Job, Result]):
         If none is to come or the pool is full, the actor ends, because its last handle is released.
         """
         self._first_start = self._first_start or time.monotonic()
+        Pool._stage_start = Pool._stage_start or self._first_start
         if self.waiting and self._actors() < self._max_actors:
             clip = self.waiting.popleft()
             count = ClipCount(self._progress, self._lengths.get(clip))

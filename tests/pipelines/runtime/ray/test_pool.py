@@ -77,11 +77,15 @@ def test_short_work_keeps_to_its_share_of_two_cores(
 ) -> None:
     monkeypatch.setenv("VSR_PARALLEL_STAGES", stages)
     monkeypatch.setattr(pool, "_SHARING_SECONDS", sharing)
+    monkeypatch.setattr(pool.Pool, "_stage_start", None)
     with patch.object(
         pool.Pool, "_start_actor", autospec=True, side_effect=pool.Pool._start_actor
     ) as start:
         _build({f"clip{seed}": {"seed": seed} for seed in range(4)}, tmp_path)
-    assert start.call_count == actors
+        assert start.call_count == actors
+        pool.Pool._stage_start -= sharing  # a later pool of a long stage does not wait again
+        _build({f"clip{seed}": {"seed": seed} for seed in range(4)}, tmp_path / "later")
+        assert start.call_count == actors + 2
 
 
 @pytest.mark.parametrize(

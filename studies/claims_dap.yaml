@@ -11,6 +11,9 @@ experiments:
   dap_full_1: {method: dap_64, profile: claims, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 1}
   dap_full_2: {method: dap_64, profile: claims, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 2}
   dap_full_3: {method: dap_64, profile: claims, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 3}
+  dap_uniform_1: {method: dap_64, profile: claims_uniform, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 1}
+  dap_uniform_2: {method: dap_64, profile: claims_uniform, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 2}
+  dap_uniform_3: {method: dap_64, profile: claims_uniform, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 3}
   dap_aligned_1: {method: dap_64, profile: claims_offsets, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 1}
   dap_aligned_2: {method: dap_64, profile: claims_offsets, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 2}
   dap_aligned_3: {method: dap_64, profile: claims_offsets, corpus: collage_short, degradation: bi_x4, prior: none, start: scratch, seed: 3}
@@ -29,7 +32,7 @@ tests:
 suites:
   claims_dap:
     title: DAP with and without its alignment, first seeds
-    methods: [bicubic, dap_unaligned_1, dap_aligned_1, dap_full_1]
+    methods: [bicubic, dap_unaligned_1, dap_aligned_1, dap_uniform_1, dap_full_1]
     corpora: [vid4]
     degradations: [bi_x4]
     metrics: [psnr, ssim]
@@ -38,7 +41,8 @@ claims:                           # each is judged on the clips of all tested co
   dap_offsets_over_none: {title: DAP's offsets with the pyramid beat none, with: [dap_aligned_1, dap_aligned_2, dap_aligned_3],
                           without: [dap_unaligned_1, dap_unaligned_2, dap_unaligned_3], degradation: bi_x4, metric: psnr,
                           published: {with: 29.66, without: 28.59, source: ablation}}
-  dap_attention_over_offsets: {title: DAP's attention adds to its offsets, with: [dap_full_1, dap_full_2, dap_full_3],
+  dap_attention_over_offsets: {title: DAP's attention over four samples beats one sample, with: [dap_full_1, dap_full_2, dap_full_3],
                                without: [dap_aligned_1, dap_aligned_2, dap_aligned_3], degradation: bi_x4, metric: psnr,
-                               published: {with: 29.97, without: 29.66, source: ablation},
-                               note: Attention comes with four samples per pixel instead of one}
+                               published: {with: 29.97, without: 29.66, source: ablation}}
+  dap_attention_over_mean: {title: DAP's attention beats the mean of its four samples, with: [dap_full_1, dap_full_2, dap_full_3],
+                            without: [dap_uniform_1, dap_uniform_2, dap_uniform_3], degradation: bi_x4, metric: psnr}

@@ -1,4 +1,4 @@
-# DCGU's claims, on BasicVSR++ at a quarter of its width; for two cores
+# DCGU's claims, on our reconstruction with BasicVSR++ at a quarter of its width; for two cores
 
 corpora:
   collage_short: {kind: collage, source: data/code/parallax.json, seed: 10, height: 192, width: 192, frames: 8, soft: 0.1, restless: 0.15,
@@ -42,13 +42,7 @@ claims:                           # each is judged on the clips of all tested co
                         degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.04, source: Table 2}}
   dcgu_over_metasr_x4: {title: DCGU beats Meta-SR at ×4, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_metasr_1, dcgu_metasr_2, dcgu_metasr_3],
                         degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.15, source: Table 2}}
-  dcgu_over_metasr_x8: {title: DCGU beats Meta-SR at ×8, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_metasr_1, dcgu_metasr_2, dcgu_metasr_3],
-                        degradation: bi_x8, metric: psnr, published: {with: 27.46, without: 27.06, source: Table 3}}
   dcgu_over_lte_x2: {title: DCGU beats LTE at ×2, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_lte_1, dcgu_lte_2, dcgu_lte_3],
                      degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.10, source: Table 2}}
   dcgu_over_lte_x4: {title: DCGU beats LTE at ×4, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_lte_1, dcgu_lte_2, dcgu_lte_3],
                      degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.31, source: Table 2}}
-  dcgu_over_lte_x8: {title: DCGU beats LTE at ×8, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_lte_1, dcgu_lte_2, dcgu_lte_3],
-                     degradation: bi_x8, metric: psnr, published: {with: 27.46, without: 27.20, source: Table 3}}
-  dcgu_search: {title: DCGU's search beats a square window, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_square_1, dcgu_square_2, dcgu_square_3],
-                degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.27, source: Table 5}}

@@ -1,5 +1,5 @@
 # RDG at paper size: rendered frames, guided by G-buffers (Zheng et al., CVPR 2025)
-# The paper's footage is not public: set `source` and `splits` to those of your own.
+# Set `source` and `splits` to those of your footage. The authors publish theirs as Meloo/RDG_dataset.
 
 corpora:
   game: {kind: gbuffers, source: ../game, split: train, splits: {level2: test}, fps: 60}

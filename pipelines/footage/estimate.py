@@ -35,7 +35,7 @@ from pipelines.restoring.tiles import Size
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
-from pipelines.weights.default import FASTEST
+from pipelines.weights.default import FAST, FASTEST
 
 if TYPE_CHECKING:
     from pipelines.params import Training
@@ -123,7 +123,7 @@ def _trial(model: Model, clip: Footage, sizes: Sizes, pieces: Pieces, pixels: fl
 
 
 def _faster(model: Model) -> Iterator[str]:
-    if model.checkpoint and model.checkpoint.stem != FASTEST:
+    if model.checkpoint and model.checkpoint.stem not in FAST:
         yield f"--weights {FASTEST}, a small network for ×2"
     if model.speed.precision == "float32" != fastest_precision(model.device)[0]:
         yield "--fast"

@@ -34,7 +34,7 @@ class Rendered(Strict):
 
 
 class Described(Strict):
-    """The base class of corpora. `prompt` describes the clips, for text-guided networks."""
+    """`prompt` describes the clips, for text-guided networks."""
 
     prompt: str | None = None
 

@@ -61,7 +61,7 @@ SHIPPED = {
 
 PURPOSES = {
     "basicvsr": "clean video",
-    "basicvsr_plusplus": "clean or compressed video; the largest",
+    "basicvsr_plusplus": "clean video",
     "edvr_l": "clean video, from five or seven frames",
     "edvr_m": "clean video, from five frames",
     "iconvsr": "clean video",

@@ -5,8 +5,11 @@ from __future__ import annotations
 DEFAULT = "lite_video_v2"
 """They ship with the package, so a command gives the same result online and offline."""
 
-FASTEST = "lite_fast"
+FASTEST = "lite_fast_v2"
 """The shipped weights to suggest for a long job."""
+
+FAST = (FASTEST, "lite_fast")
+"""The weights whose users get no such suggestion."""
 
 PREFERRED = {DEFAULT: "this project's own video network, which stays faithful to the source"}
 """The default weights with their description for the user."""

@@ -58,7 +58,7 @@ def test_streamed_frames_are_those_of_a_call(name):
     network = small(name)
     if not can_stream(network):
         assert not name.startswith(("basicvsr", "lite_video"))
-        return
+        pytest.skip(f"{name} does not stream")
     inputs = example(network)
     with torch.no_grad():
         frames = list(

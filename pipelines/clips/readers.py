@@ -94,7 +94,7 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         return []
     provenance: dict[str, object] = {
         "backend": "rendered",
-        "normals": "camera",
+        "normals": "world" if corpus.rendered.varied else "camera",
         "crop": list(parallax.covered(corpus)),
     }
     clips = [

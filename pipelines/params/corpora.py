@@ -27,10 +27,15 @@ class Rendered(Strict):
     `scale` is the HR size divided by the LR size. `noise` imitates a path tracer with few samples:
     the light of each LR pixel is multiplied by Gaussian noise around 1, and the buffers stay clean.
     Its standard deviation is drawn for each clip, between 0 and `noise`.
+
+    `varied` is the fraction of clips whose depth, normals and albedo follow the conventions of a
+    random other renderer; 0 by default. Their frames and motion vectors do not change. The normals
+    are then in arbitrary axes, so a training on them must be `upright`.
     """
 
     scale: Annotated[float, Field(ge=1)]
     noise: Annotated[float, Field(ge=0, le=1)] | None = optional()
+    varied: Annotated[float, Field(ge=0, le=1)] | None = optional()
 
 
 class Described(Strict):

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from pipelines.clips.parallax import conventions
 from pipelines.clips.parallax.images import atlas, image
 from pipelines.clips.parallax.layouts import LAYOUTS, Set
 from pipelines.clips.parallax.paths import PATHS
@@ -84,7 +85,7 @@ def rendered(spec: Parallax, name: str) -> Iterator[dict[str, np.ndarray]]:
 
     Yields:
         The arrays of `render` at LR size; flow is in LR pixels, and all buffers are exact at the
-        centres of LR pixels.
+        centres of LR pixels. In `varied` clips, `conventions.buffers` replaces three of them.
 
     Raises:
         VSRError: the corpus has no such clip, or the scale leaves no pixel.
@@ -97,6 +98,14 @@ def rendered(spec: Parallax, name: str) -> Iterator[dict[str, np.ndarray]]:
             "lower `rendered.scale`."
         )
     frames = _frames(spec, lr_scene)
+    rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 2])
+    if rng.random() < (spec.rendered.varied or 0):
+        drawn = conventions.draw(lr_scene, rng)
+        textures = atlas(lr_scene, spec.seed)
+        frames = (
+            frame | conventions.buffers(lr_scene, number / FPS, textures, drawn)
+            for number, frame in enumerate(frames)
+        )
     if not spec.rendered.noise:
         return frames
     rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 1])

@@ -201,7 +201,7 @@ def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
 def _training(on_gpus: bool) -> Check:
     capacity = gpus.present() if on_gpus else min(2, int(ray.cluster_resources().get("CPU", 0)))
     count = max(1, min(capacity, gpus.wanted() or capacity))
-    workers = trainer.Workers(count, 1, on_gpus, settings.TRAIN_SHARDED.get() is not None)
+    workers = trainer.Workers(count, 1, on_gpus, bool(settings.TRAIN_SHARDED.get()))
     if workers.room() < count:  # Ray would wait for more nodes
         return Check(
             "training",

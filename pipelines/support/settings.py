@@ -117,16 +117,18 @@ JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)  # `runtime/job.py` cannot import 
 
 # The processes of a training; by default one per GPU while more GPUs shorten a step, else one.
 TRAIN_WORKERS = integer("VSR_TRAIN_WORKERS", None)
-# The cores of each; by default its share of a node's, and under `vsr repro -j N` an N-th of that.
+# The cores of each; by default its share of a node's. Without GPUs, parallel stages divide that.
 TRAIN_CPUS = integer("VSR_TRAIN_CPUS", None)
 # The most samples that a training process computes at a time; by default its share of the batch,
 # halved until it fits into the GPU.
 TRAIN_MICROBATCH = integer("VSR_TRAIN_MICROBATCH", None)
 # 1 shards the optimiser's state across the training processes, which saves memory.
-TRAIN_SHARDED = integer("VSR_TRAIN_SHARDED", None)
+TRAIN_SHARDED = integer("VSR_TRAIN_SHARDED", None, "1, or 0 for no sharding", least=0)
 # Where trainings copy their checkpoints, such as `s3://bucket/prefix`, to resume when the driver's
 # disk is lost.
 CHECKPOINTS = Setting("VSR_CHECKPOINTS", None, str)
+# The most seconds between a training's checkpoints. It also writes one after each validation.
+CHECKPOINT_SECONDS = integer("VSR_CHECKPOINT_SECONDS", 600)
 # A Unix time at which trainings write an extra checkpoint. The Slurm job sets it.
 CHECKPOINT_AT = integer("VSR_CHECKPOINT_AT", None)
 
@@ -156,5 +158,7 @@ MAX_UNPACKED_GB = Setting("VSR_MAX_UNPACKED_GB", 200, float, "a number of gigaby
 PARALLEL_STAGES = integer("VSR_PARALLEL_STAGES", 1)
 # Internal, likewise: the address of the local cluster that it started for them.
 OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
+# Internal: the workspace whose cells and footage the running command has already recorded.
+REFRESHED = Setting("VSR_REFRESHED", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)

@@ -116,6 +116,7 @@ def fit(
     on_validate: Callable[[int, Metrics, Images], None] | None = None,
     on_checkpoint: Callable[[int, State], None] | None = None,
     checkpoint_at: float | None = None,
+    checkpoint_every: float | None = None,
 ) -> State:
     """Train the learners of `task` according to `schedule`.
 
@@ -143,6 +144,7 @@ def fit(
             first. The state holds references to live tensors: write it before returning.
         checkpoint_at: a Unix time, the same on all ranks. The first step that ends after it has a
             checkpoint too.
+        checkpoint_every: seconds since the last checkpoint after which the next step has one too.
 
     Returns:
         The final state, equal to that of the last checkpoint; see `pipelines.training.state`. With
@@ -184,6 +186,7 @@ def fit(
             on_validate(step, metrics, images)
 
     state = resume
+    saved = time.time()
     updates = _Updates(task, schedule, device, world, [len(part) for part in parts])
     steps = range(start, start if selection.exhausted else schedule.iterations)
     with ExitStack() as stack:
@@ -212,10 +215,13 @@ def fit(
                 selection.finish(lambda: summary(schedule.iterations)[0]["psnr"])
             if due := checkpoint_at is not None and _has_passed(checkpoint_at, validation_group):
                 checkpoint_at = None
+            if checkpoint_every is not None:
+                due |= _has_passed(saved + checkpoint_every, validation_group)
             if regular or due:
                 state = _state(task, selection, step + 1)
                 if on_checkpoint is not None:
                     on_checkpoint(step + 1, state)
+                saved = time.time()
             if selection.exhausted:
                 break
     assert state is not None

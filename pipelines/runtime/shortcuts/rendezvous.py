@@ -1,6 +1,8 @@
-"""Keeps a training whose workers share one machine on 127.0.0.1.
+"""Chooses the network interface over which a training's workers talk to each other.
 
-PyTorch's rendezvous store would listen on all interfaces, and Gloo and NCCL on the host's address.
+Workers that share one machine stay on 127.0.0.1, where PyTorch's rendezvous store would listen on
+all interfaces. Workers on several hosts use the interface by which Ray reaches them. Gloo would use
+the address of the host's name, which is 127.0.1.1 on Debian and Ubuntu.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ import socket
 import sys
 from typing import Any
 
+import psutil
 from ray.train.torch import TorchConfig, config
 from ray.util import get_node_ip_address
 from torch.distributed import TCPStore
@@ -32,13 +35,22 @@ class LoopbackConfig(TorchConfig):
 class _Backend(config._TorchBackend):
     def on_start(self, worker_group: Any, backend_config: TorchConfig) -> None:  # type: ignore[override]
         if len(set(worker_group.execute(get_node_ip_address))) > 1:
+            worker_group.execute(_use_node_interface)
             return super().on_start(worker_group, backend_config)
-        worker_group.execute(_choose_interface)
+        worker_group.execute(_use_loopback)
         with replaced(config, "get_address_and_port", _listen):
             super().on_start(worker_group, backend_config)
 
 
-def _choose_interface() -> None:
+def _use_node_interface() -> None:
+    # NCCL skips loopback by itself, and may know a faster interface.
+    address = get_node_ip_address()
+    for interface, entries in psutil.net_if_addrs().items():
+        if any(entry.address == address for entry in entries):
+            os.environ.setdefault("GLOO_SOCKET_IFNAME", interface)
+
+
+def _use_loopback() -> None:
     for variable in ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME"):
         os.environ.setdefault(variable, "lo0" if sys.platform == "darwin" else "lo")
 

@@ -191,14 +191,14 @@ def test_only_short_recipes_train_on_a_cpu_unasked(monkeypatch: pytest.MonkeyPat
     recipes += [("small", start.training) for start in loaded.starts.values() if start.training]
     for name, recipe in recipes:
         if name.startswith("small") or name in ("fine_tuned", "frozen"):
-            assert not trainer._workers_for(recipe, print).gpu
+            assert not trainer.workers_for(recipe, print).gpu
         elif name in ("published", "vimeo"):
             with pytest.raises(
                 VSRError, match="is meant for GPUs, and the cluster has none: set VSR_GPUS"
             ):
-                trainer._workers_for(recipe, print)
+                trainer.workers_for(recipe, print)
     monkeypatch.setenv("VSR_GPUS", "0")
-    assert not any(trainer._workers_for(recipe, print).gpu for _, recipe in recipes)
+    assert not any(trainer.workers_for(recipe, print).gpu for _, recipe in recipes)
 
 
 def test_which_metrics_and_methods_run_a_network(tmp_path: Path) -> None:

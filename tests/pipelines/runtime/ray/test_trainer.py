@@ -207,7 +207,7 @@ def test_ctrl_c_ends_a_training_which_can_then_go_on(cluster: None, tmp_path: Pa
     }
     with pytest.raises(KeyboardInterrupt):
         trainer.run(partial(make, tmp_path, interrupt=os.getpid()), SCHEDULE, **arguments)  # type: ignore[arg-type]
-    trainer._remove_reservations()  # as the end of the connection does
+    trainer.remove_reservations()  # as the end of the connection does
     final = trainer.run(partial(make, tmp_path), SCHEDULE, **arguments)  # type: ignore[arg-type]
     assert "resuming at step 4/12" in said and load(final)["step"] == 12
 
@@ -329,10 +329,10 @@ def test_workers_from_the_environment(cluster: None, monkeypatch: pytest.MonkeyP
     ("nodes", "count", "jobs", "expected"),
     [
         ([(32, 4)], None, 1, trainer.Workers(4, 8, True)),
-        ([(96, 8)], None, 4, trainer.Workers(8, 3, True)),
+        ([(96, 8)], None, 4, trainer.Workers(8, 12, True)),
         ([(16, 0)], "2", 1, trainer.Workers(2, 8, False)),
         ([(16, 0)], None, 4, trainer.Workers(1, 4, False)),
-        ([(4, 0), (8, 1), (8, 1)], None, 4, trainer.Workers(2, 2, True)),
+        ([(4, 0), (8, 1), (8, 1)], None, 4, trainer.Workers(2, 8, True)),
         ([(32, 0), (8, 1)], None, 1, trainer.Workers(1, 8, True)),
         ([(2, 0)], None, 3, trainer.Workers(1, 1, False)),
     ],
@@ -366,3 +366,49 @@ def test_parallel_stages_leave_room_for_a_training(
     monkeypatch.setattr(ray, "nodes", lambda: found)
     monkeypatch.setattr(os, "environ", _environment(jobs))
     assert trainer.Workers.from_environment(8) == expected
+
+
+@dataclass
+class Refusing(Line):
+    """Raises an error that could be transient, but is not."""
+
+    def loss(self, learner, batch):
+        raise RuntimeError("no kernel for this shape")
+
+
+@pytest.mark.slow
+def test_an_error_that_repeats_itself_is_not_taken_for_an_outage(cluster, tmp_path):
+    said = []
+    with pytest.raises(VSRError, match="same error twice.*no kernel for this shape"):
+        trainer.run(
+            partial(make, tmp_path, Refusing),
+            SCHEDULE,
+            name="line",
+            storage=tmp_path,
+            workers=trainer.Workers(1, 1, False),
+            say=said.append,
+        )
+    assert sum("resuming" in line for line in said) == 1
+
+
+def test_more_workers_than_samples_are_not_used(monkeypatch):
+    monkeypatch.setattr(ray, "nodes", lambda: [{"Alive": True, "Resources": {"CPU": 64, "GPU": 8}}])
+    monkeypatch.setenv("VSR_TRAIN_WORKERS", "8")
+    said = []
+    assert trainer.Workers.from_environment(2, said.append).count == 2
+    assert said == ["VSR_TRAIN_WORKERS is 8, but the batch size is 2: using 2"]
+
+
+def test_checkpoints_follow_the_clock_between_validations(tmp_path, monkeypatch):
+    schedule = SCHEDULE.model_copy(update={"validate_every": 100})
+    minutes, saved = [], []
+    with monkeypatch.context() as patched:
+        patched.setattr(loop.time, "time", lambda: 60.0 * sum(minutes))
+        loop.fit(
+            make(tmp_path),
+            schedule,
+            on_log=lambda *_: minutes.append(2),
+            on_checkpoint=lambda step, _: saved.append(step),
+            checkpoint_every=600,
+        )
+    assert saved == [5, 10, 12]

@@ -1,0 +1,160 @@
+"""Chooses the number and size of a training's workers, and how many stages share a cluster."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+
+import ray
+import ray.train.torch
+
+from pipelines.params import Schedule
+from pipelines.runtime.ray import gpus
+from pipelines.runtime.resources import parallel_stages
+from pipelines.support import settings
+from pipelines.support.errors import VSRError
+
+_MOST_PIXELS_ON_CPU = 10**9
+"""Total LR pixels above which a training needs a GPU, unless the CPU is explicitly requested.
+
+The shipped recipes for CPUs have at most about 10^7, those of papers at least 8 * 10^9.
+"""
+
+_MOST_STAGES = 16
+"""The most stages that run at a time unasked. Each has a process on the driver's node."""
+
+
+@dataclass(frozen=True)
+class Workers:
+    """The processes of a training.
+
+    Args:
+        count: the number of processes.
+        cpus: the cores of each.
+        gpu: whether each has a GPU.
+        sharded: whether the optimiser state is sharded across them.
+    """
+
+    count: int
+    cpus: int
+    gpu: bool
+    sharded: bool = False
+
+    @staticmethod
+    def from_environment(batch: int, say: Callable[[str], None] = print) -> Workers:
+        """Choose a training's workers from the environment variables and the cluster's resources.
+
+        `VSR_TRAIN_WORKERS` sets their number. The default is one per GPU, as long as more workers
+        shorten a step of `batch` samples; without GPUs it is one. `VSR_TRAIN_CPUS` sets the cores
+        of each. By default they divide a node's cores, leaving an equal share to each parallel
+        stage, but a GPU keeps its share. `VSR_TRAIN_SHARDED=1` shards the optimiser state.
+
+        If `VSR_GPUS` is set, the call waits for the requested GPUs and reports that through `say`;
+        if only some arrive, not all workers fit yet. Otherwise it uses the GPUs that the cluster
+        has.
+
+        Raises:
+            VSRError: a variable is not a positive whole number, the cluster is too small, or see
+                `gpus.available`.
+        """
+        wanted = gpus.wanted()
+        count = _count(batch)
+        if (asked := settings.TRAIN_WORKERS.get() or 0) > count:
+            say(f"VSR_TRAIN_WORKERS is {asked}, but the batch size is {batch}: using {count}")
+        gpu = gpus.available(count, say)
+        stages = parallel_stages()
+        if gpu:
+            share = min(
+                int(node.get("CPU", 0)) // min(count * stages, int(node["GPU"]))
+                for node in _alive()
+                if node.get("GPU")
+            )
+        else:
+            share = max(int(node.get("CPU", 0)) for node in _alive()) // count // stages
+        cpus = settings.TRAIN_CPUS.get() or max(1, share)
+        workers = Workers(count, cpus, gpu, bool(settings.TRAIN_SHARDED.get()))
+        if (room := workers.room()) < (1 if wanted else count):  # Ray would wait for more nodes
+            raise VSRError(
+                f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU "
+                f"each, but the cluster has room for {room}: lower VSR_TRAIN_WORKERS or "
+                "VSR_TRAIN_CPUS, or add nodes."
+            )
+        return workers
+
+    def room(self) -> int:
+        """Count how many workers of this size fit on the cluster's live nodes, busy or not."""
+
+        def fitting(node: dict[str, float]) -> int:
+            by_cores = int(node.get("CPU", 0)) // self.cpus
+            return min(by_cores, int(node.get("GPU", 0))) if self.gpu else by_cores
+
+        return sum(map(fitting, _alive()))
+
+    def remaining(self, batch: int) -> Workers:
+        """Return a copy with `count` reduced to what fits on the live nodes, but at least one.
+
+        Workers that would not shorten a step of `batch` samples are left out too.
+        """
+        return replace(self, count=_most_workers(batch, min(self.count, self.room())))
+
+    def more_fit(self, batch: int, running: int, reserved: int = 0) -> bool:
+        """Whether a training with `running` workers could get faster by using free resources.
+
+        `reserved` is the number of GPUs that it has reserved besides those of its workers.
+        """
+        free = ray.available_resources()
+        more = (
+            int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
+        )
+        return _most_workers(batch, min(self.count, self.room(), running + more)) > running
+
+
+def _alive() -> list[dict[str, float]]:
+    """The resources of every node that is alive."""
+    return [node["Resources"] for node in ray.nodes() if node["Alive"]]
+
+
+def _most_workers(batch: int, most: int) -> int:
+    """The fewest workers, at least one, that compute a batch as fast as `most` workers would.
+
+    A step lasts as long as the largest share of the batch.
+    """
+    return math.ceil(batch / math.ceil(batch / max(1, most)))
+
+
+def workers_for(schedule: Schedule, say: Callable[[str], None]) -> Workers:
+    """Call `Workers.from_environment`, but refuse a long CPU training unless `VSR_GPUS` is 0.
+
+    Raises:
+        VSRError: see `Workers.from_environment`, or the training is too long for a CPU.
+    """
+    workers = Workers.from_environment(schedule.batch, say)
+    pixels = schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
+    if not workers.gpu and gpus.wanted() is None and pixels > _MOST_PIXELS_ON_CPU:
+        raise VSRError(
+            f"a training of {schedule.iterations:,} steps with batches of {schedule.batch} is "
+            "meant for GPUs, and the cluster has none: set VSR_GPUS to the number to wait for, "
+            "choose a smaller profile, or set VSR_GPUS=0 to train on the CPU anyway."
+        )
+    return workers
+
+
+def stages_that_fit(batches: Iterable[int]) -> int:
+    """Count the stages that the cluster's GPUs have room for at a time; 1 without GPUs.
+
+    `batches` are the batch sizes of the trainings to run. The smallest training decides, since Ray
+    makes a larger one wait for its GPUs.
+    """
+    each = min(map(_count, batches), default=1)
+    return max(1, min(_gpu_count() // each, _MOST_STAGES))
+
+
+def _gpu_count() -> int:
+    wanted = gpus.wanted()
+    return gpus.present() if wanted is None else wanted
+
+
+def _count(batch: int) -> int:
+    """The number of workers of a training. Each needs at least one sample of the batch."""
+    return min(batch, settings.TRAIN_WORKERS.get() or _most_workers(batch, _gpu_count()))

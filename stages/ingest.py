@@ -60,7 +60,7 @@ def ingest(arguments: Namespace) -> None:
         for clip in Store(data("hr", name)).clips.values():
             for note in clip.attributes.parameters.get("notes", []):
                 print(f"{clip.attributes.source}: {note}.", file=sys.stderr)
-    if corpus.kind == "gbuffers":
+    if corpus.kind in ("gbuffers", "rdg"):
         for stores in outputs, rendered:
             frames, buffers = (Store(path) for path, _ in stores.values())
             for fault in motion_vectors.misfits(frames, buffers):

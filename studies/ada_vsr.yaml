@@ -39,6 +39,6 @@ suites:
 
 claims:
   ada_temporal_pretraining: {title: Pretraining Ada-VSR's temporal module helps, with: ada_vsr, without: ada_only_ssr,
-                             corpus: vid4, degradation: bi_x4_t2, metric: psnr, subject: [data, steps], published: {with: 26.98, without: 25.98, source: Table 4}}
+                             corpus: vid4, degradation: bi_x4_t2, metric: psnr, margin: 0.05, subject: [data, steps], published: {with: 26.98, without: 25.98, source: Table 4}}
   ada_spatial_pretraining: {title: Pretraining Ada-VSR's spatial module helps, with: ada_vsr, without: ada_only_tsr,
-                            corpus: vid4, degradation: bi_x4_t2, metric: psnr, subject: [data, steps], published: {with: 26.98, without: 26.27, source: Table 4}}
+                            corpus: vid4, degradation: bi_x4_t2, metric: psnr, margin: 0.05, subject: [data, steps], published: {with: 26.98, without: 26.27, source: Table 4}}

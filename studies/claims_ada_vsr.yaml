@@ -56,16 +56,16 @@ suites:
 
 claims:                           # each is judged on the clips of all tested corpora; the paper has no such table
   ada_adaptation: {title: Ada-VSR's adaptation beats none, with: [ada_internal_1, ada_internal_2, ada_internal_3],
-                   without: [ada_meta_1, ada_meta_2, ada_meta_3], degradation: aniso_x4_t2, metric: psnr}
+                   without: [ada_meta_1, ada_meta_2, ada_meta_3], degradation: aniso_x4_t2, metric: psnr, margin: 0.05}
   ada_inner_loop: {title: Ada-VSR's inner loop beats no adaptation, with: [ada_meta_10x_1, ada_meta_10x_2, ada_meta_10x_3],
-                   without: [ada_meta_1, ada_meta_2, ada_meta_3], degradation: aniso_x4_t2, metric: psnr,
+                   without: [ada_meta_1, ada_meta_2, ada_meta_3], degradation: aniso_x4_t2, metric: psnr, margin: 0.05,
                    note: Adaptation is given each clip's true blur}
   ada_meta_after_1: {title: Ada-VSR's meta-training helps after 1 update, with: [ada_meta_1x_1, ada_meta_1x_2, ada_meta_1x_3],
-                     without: [ada_ordinary_1x_1, ada_ordinary_1x_2, ada_ordinary_1x_3], degradation: aniso_x4_t2, metric: psnr,
+                     without: [ada_ordinary_1x_1, ada_ordinary_1x_2, ada_ordinary_1x_3], degradation: aniso_x4_t2, metric: psnr, margin: 0.05,
                      note: Adaptation is given each clip's true blur}
   ada_meta_after_3: {title: Ada-VSR's meta-training helps after 3 updates, with: [ada_meta_3x_1, ada_meta_3x_2, ada_meta_3x_3],
-                     without: [ada_ordinary_3x_1, ada_ordinary_3x_2, ada_ordinary_3x_3], degradation: aniso_x4_t2, metric: psnr,
+                     without: [ada_ordinary_3x_1, ada_ordinary_3x_2, ada_ordinary_3x_3], degradation: aniso_x4_t2, metric: psnr, margin: 0.05,
                      note: Adaptation is given each clip's true blur}
   ada_meta_after_10: {title: Ada-VSR's meta-training helps after 10 updates, with: [ada_meta_10x_1, ada_meta_10x_2, ada_meta_10x_3],
-                      without: [ada_ordinary_10x_1, ada_ordinary_10x_2, ada_ordinary_10x_3], degradation: aniso_x4_t2, metric: psnr,
+                      without: [ada_ordinary_10x_1, ada_ordinary_10x_2, ada_ordinary_10x_3], degradation: aniso_x4_t2, metric: psnr, margin: 0.05,
                       note: Adaptation is given each clip's true blur}

@@ -39,10 +39,10 @@ suites:
 
 claims:                           # each is judged on the clips of all tested corpora; the published figures are of REDS4
   dap_offsets_over_none: {title: DAP's offsets with the pyramid beat none, with: [dap_aligned_1, dap_aligned_2, dap_aligned_3],
-                          without: [dap_unaligned_1, dap_unaligned_2, dap_unaligned_3], degradation: bi_x4, metric: psnr,
+                          without: [dap_unaligned_1, dap_unaligned_2, dap_unaligned_3], degradation: bi_x4, metric: psnr, margin: 0.05,
                           published: {with: 29.66, without: 28.59, source: ablation}}
   dap_attention_over_offsets: {title: DAP's attention over four samples beats one sample, with: [dap_full_1, dap_full_2, dap_full_3],
-                               without: [dap_aligned_1, dap_aligned_2, dap_aligned_3], degradation: bi_x4, metric: psnr,
+                               without: [dap_aligned_1, dap_aligned_2, dap_aligned_3], degradation: bi_x4, metric: psnr, margin: 0.05,
                                published: {with: 29.97, without: 29.66, source: ablation}}
   dap_attention_over_mean: {title: DAP's attention beats the mean of its four samples, with: [dap_full_1, dap_full_2, dap_full_3],
-                            without: [dap_uniform_1, dap_uniform_2, dap_uniform_3], degradation: bi_x4, metric: psnr}
+                            without: [dap_uniform_1, dap_uniform_2, dap_uniform_3], degradation: bi_x4, metric: psnr, margin: 0.05}

@@ -39,10 +39,10 @@ suites:
 
 claims:                           # each is judged on the clips of all tested corpora; the published figures are of REDS4
   dcgu_over_metasr_x2: {title: DCGU beats Meta-SR at ×2, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_metasr_1, dcgu_metasr_2, dcgu_metasr_3],
-                        degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.04, source: Table 2}}
+                        degradation: bi_x2, metric: psnr, margin: 0.05, published: {with: 38.55, without: 38.04, source: Table 2}}
   dcgu_over_metasr_x4: {title: DCGU beats Meta-SR at ×4, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_metasr_1, dcgu_metasr_2, dcgu_metasr_3],
-                        degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.15, source: Table 2}}
+                        degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.15, source: Table 2}}
   dcgu_over_lte_x2: {title: DCGU beats LTE at ×2, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_lte_1, dcgu_lte_2, dcgu_lte_3],
-                     degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.10, source: Table 2}}
+                     degradation: bi_x2, metric: psnr, margin: 0.05, published: {with: 38.55, without: 38.10, source: Table 2}}
   dcgu_over_lte_x4: {title: DCGU beats LTE at ×4, with: [dcgu_full_1, dcgu_full_2, dcgu_full_3], without: [dcgu_lte_1, dcgu_lte_2, dcgu_lte_3],
-                     degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.31, source: Table 2}}
+                     degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.31, source: Table 2}}

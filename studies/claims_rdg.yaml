@@ -31,9 +31,9 @@ suites:
     degradations: [rendered]
     metrics: [psnr, ssim]
 
-claims:                           # each is judged on the clips of all tested corpora
+claims:                           # each is judged on every tested corpus separately, because renderers differ
   rdg_buffers: {title: "RDG's depth, normals and albedo help", with: [rdg_full_1, rdg_full_2, rdg_full_3],
-                without: [rdg_motion_1, rdg_motion_2, rdg_motion_3], degradation: rendered, metric: psnr}
+                without: [rdg_motion_1, rdg_motion_2, rdg_motion_3], degradation: rendered, metric: psnr, margin: 0.05, pooled: false}
   rdg_over_safmn: {title: RDG-S beats SAFMN, with: [rdg_full_1, rdg_full_2, rdg_full_3],
-                   without: [rdg_safmn_1, rdg_safmn_2, rdg_safmn_3], degradation: rendered, metric: psnr,
+                   without: [rdg_safmn_1, rdg_safmn_2, rdg_safmn_3], degradation: rendered, metric: psnr, margin: 0.05, pooled: false,
                    published: {with: 29.37, without: 29.33, source: results}}

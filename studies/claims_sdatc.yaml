@@ -52,7 +52,7 @@ suites:
 
 claims:                           # each is judged on the clips of all tested corpora
   sdatc_mixed_prompts: {title: SDATC's prompts help under mixed CRF, with: [sdatc_prompted_1, sdatc_prompted_2, sdatc_prompted_3],
-                        without: [sdatc_unprompted_1, sdatc_unprompted_2, sdatc_unprompted_3], degradation: crf_mixed_x4, metric: psnr,
+                        without: [sdatc_unprompted_1, sdatc_unprompted_2, sdatc_unprompted_3], degradation: crf_mixed_x4, metric: psnr, margin: 0.05,
                         published: {with: 26.58, without: 26.26, source: Table V},
                         note: The network lacks SDATC's pretrained Stable Diffusion. The published effect is at CRF 25 without DCM; ours is with DCM}
   sdatc_stam_flicker: {title: SDATC's STAM lowers the warping error, with: [sdatc_full_1, sdatc_full_2, sdatc_full_3],

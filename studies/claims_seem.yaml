@@ -45,9 +45,9 @@ suites:
 
 claims:                           # each is judged on the clips of all tested corpora
   seem_over_backbone: {title: SEEM beats its backbone trained as long, with: [seem_full_1, seem_full_2, seem_full_3],
-                       without: [seem_backbone_1, seem_backbone_2, seem_backbone_3], degradation: bi_x4, metric: psnr,
+                       without: [seem_backbone_1, seem_backbone_2, seem_backbone_3], degradation: bi_x4, metric: psnr, margin: 0.05,
                        published: {with: 27.3260, without: 27.2222, source: Table 5},
                        note: The attention of this small SEEM has one hidden unit}
   seem_masks: {title: SAM's masks help SEEM, with: [seem_full_1, seem_full_2, seem_full_3],
-               without: [seem_zeroed_1, seem_zeroed_2, seem_zeroed_3], degradation: bi_x4, metric: psnr,
+               without: [seem_zeroed_1, seem_zeroed_2, seem_zeroed_3], degradation: bi_x4, metric: psnr, margin: 0.05,
                note: The attention of this small SEEM has one hidden unit}

@@ -40,5 +40,5 @@ suites:
 claims:                           # judged on the clips of all tested corpora
   star_frequency: {title: STAR's frequency loss helps, with: [star_full_1, star_full_2, star_full_3],
                    without: [star_no_frequency_1, star_no_frequency_2, star_no_frequency_3],
-                   degradation: realworld_x4, metric: psnr, published: {with: 23.85, without: 23.69, source: Table 4},
+                   degradation: realworld_x4, metric: psnr, margin: 0.05, published: {with: 23.85, without: 23.69, source: Table 4},
                    note: The network lacks STAR's pretrained video model}

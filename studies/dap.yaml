@@ -57,8 +57,8 @@ suites:
 
 claims:
   dap_alignment: {title: DAP's offsets with the pyramid beat none, with: dap_offsets_pyramid, without: dap_none,
-                  corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 29.66, without: 28.59, source: ablation}}
+                  corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 29.66, without: 28.59, source: ablation}}
   dap_pyramid: {title: DAP's pyramid adds to its offsets, with: dap_offsets_pyramid, without: dap_offsets,
-                corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 29.66, without: 29.50, source: ablation}}
+                corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 29.66, without: 29.50, source: ablation}}
   dap_added_attention: {title: DAP's attention adds to offsets and pyramid, with: dap_64_reds, without: dap_offsets_pyramid,
-                        corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 29.97, without: 29.66, source: ablation}}
+                        corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 29.97, without: 29.66, source: ablation}}

@@ -67,38 +67,38 @@ suites:
 
 claims:
   pp_over_metasr_x2: {title: DCGU beats Meta-SR at ×2, with: pp_dcgu_reds, without: pp_metasr_reds,
-                      corpus: reds, degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.04, source: Table 2}}
+                      corpus: reds, degradation: bi_x2, metric: psnr, margin: 0.05, published: {with: 38.55, without: 38.04, source: Table 2}}
   pp_over_metasr_x4: {title: DCGU beats Meta-SR at ×4, with: pp_dcgu_reds, without: pp_metasr_reds,
-                      corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.15, source: Table 2}}
+                      corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.15, source: Table 2}}
   pp_over_metasr_x8: {title: DCGU beats Meta-SR at ×8, with: pp_dcgu_reds, without: pp_metasr_reds,
-                      corpus: reds, degradation: bi_x8, metric: psnr, published: {with: 27.46, without: 27.06, source: Table 3}}
+                      corpus: reds, degradation: bi_x8, metric: psnr, margin: 0.05, published: {with: 27.46, without: 27.06, source: Table 3}}
   pp_over_liif_x2: {title: DCGU beats LIIF at ×2, with: pp_dcgu_reds, without: pp_liif_reds,
-                    corpus: reds, degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.07, source: Table 2}}
+                    corpus: reds, degradation: bi_x2, metric: psnr, margin: 0.05, published: {with: 38.55, without: 38.07, source: Table 2}}
   pp_over_liif_x4: {title: DCGU beats LIIF at ×4, with: pp_dcgu_reds, without: pp_liif_reds,
-                    corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.27, source: Table 2}}
+                    corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.27, source: Table 2}}
   pp_over_liif_x8: {title: DCGU beats LIIF at ×8, with: pp_dcgu_reds, without: pp_liif_reds,
-                    corpus: reds, degradation: bi_x8, metric: psnr, published: {with: 27.46, without: 27.19, source: Table 3}}
+                    corpus: reds, degradation: bi_x8, metric: psnr, margin: 0.05, published: {with: 27.46, without: 27.19, source: Table 3}}
   pp_over_lte_x2: {title: DCGU beats LTE at ×2, with: pp_dcgu_reds, without: pp_lte_reds,
-                   corpus: reds, degradation: bi_x2, metric: psnr, published: {with: 38.55, without: 38.10, source: Table 2}}
+                   corpus: reds, degradation: bi_x2, metric: psnr, margin: 0.05, published: {with: 38.55, without: 38.10, source: Table 2}}
   pp_over_lte_x4: {title: DCGU beats LTE at ×4, with: pp_dcgu_reds, without: pp_lte_reds,
-                   corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.31, source: Table 2}}
+                   corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.31, source: Table 2}}
   pp_over_lte_x8: {title: DCGU beats LTE at ×8, with: pp_dcgu_reds, without: pp_lte_reds,
-                   corpus: reds, degradation: bi_x8, metric: psnr, published: {with: 27.46, without: 27.20, source: Table 3}}
+                   corpus: reds, degradation: bi_x8, metric: psnr, margin: 0.05, published: {with: 27.46, without: 27.20, source: Table 3}}
   pp_over_bicubic_context: {title: DCGU's context beats bicubic upsampling, with: pp_dcgu_reds, without: pp_context_bicubic,
-                            corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.21, source: Table 4}}
+                            corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.21, source: Table 4}}
   pp_over_metasr_context: {title: DCGU's context beats Meta-SR's upsampling, with: pp_dcgu_reds, without: pp_context_metasr,
-                           corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.52, source: Table 4}}
+                           corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.52, source: Table 4}}
   pp_search: {title: DCGU's search beats a square window, with: pp_dcgu_reds, without: pp_square,
-              corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.27, source: Table 5}}
+              corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.27, source: Table 5}}
   pp_local_search: {title: DCGU's local search helps, with: pp_lps, without: pp_square,
-                    corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.38, without: 32.27, source: Table 5}}
+                    corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.38, without: 32.27, source: Table 5}}
   pp_gate: {title: DCGU's gate helps, with: pp_lps_gate, without: pp_lps,
-            corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.45, without: 32.38, source: Table 5}}
+            corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.45, without: 32.38, source: Table 5}}
   pp_global_search: {title: DCGU's global search helps, with: pp_dcgu_reds, without: pp_lps_gate,
-                     corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.45, source: Table 5}}
+                     corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.45, source: Table 5}}
   pp_over_deformable: {title: DCGU's search beats deformable convolution, with: pp_dcgu_reds, without: pp_deformable,
-                       corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.35, source: Table 5}}
+                       corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.35, source: Table 5}}
   pp_range_filter: {title: DCGU's range filter helps, with: pp_dcgu_reds, without: pp_spatial,
-                    corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.48, source: Table 6}}
+                    corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.48, source: Table 6}}
   pp_over_distance: {title: DCGU's similarity beats a distance, with: pp_dcgu_reds, without: pp_distance,
-                     corpus: reds, degradation: bi_x4, metric: psnr, published: {with: 32.57, without: 32.50, source: Table 6}}
+                     corpus: reds, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.50, source: Table 6}}

@@ -1,8 +1,8 @@
 # RDG at paper size: rendered frames, guided by G-buffers (Zheng et al., CVPR 2025)
-# Set `source` and `splits` to those of your footage. The authors publish theirs as Meloo/RDG_dataset.
+# Unpack the authors' data set, Meloo/RDG_dataset, into `source`. For your own footage, use `kind: gbuffers`.
 
 corpora:
-  game: {kind: gbuffers, source: ../game, split: train, splits: {level2: test}, fps: 60}
+  game: {kind: rdg, source: ../RDG}
 
 starts:
   spynet_game: {network: spynet, corpus: game, weights: spynet_sintel}
@@ -34,4 +34,4 @@ suites:
 
 claims:
   rdg_s_over_safmn: {title: RDG-S beats SAFMN, with: rdg_s_game, without: safmn_like_rdg,
-                     corpus: game, degradation: rendered, metric: psnr, published: {with: 29.37, without: 29.33, source: results}}
+                     corpus: game, degradation: rendered, metric: psnr, margin: 0.05, published: {with: 29.37, without: 29.33, source: results}}

@@ -80,7 +80,7 @@ claims:
   sdatc_distortion_control: {title: SDATC's distortion control helps, with: sdatc_dcm, without: sdatc_alone,
                              corpus: reds, degradation: crf25_x4, metric: dists, published: {with: 0.1005, without: 0.1551, source: Table IV}}
   sdatc_prompts: {title: SDATC's prompts help, with: sdatc_capm_denoiser, without: sdatc_alone,
-                  corpus: reds, degradation: crf25_x4, metric: psnr, protocol: compressed, published: {with: 26.58, without: 26.26, source: Table V},
+                  corpus: reds, degradation: crf25_x4, metric: psnr, margin: 0.05, protocol: compressed, published: {with: 26.58, without: 26.26, source: Table V},
                   note: "Only the denoiser has prompts, so that both sides train equally long"}
   sdatc_temporal_attention: {title: SDATC's STAM helps, with: sdatc_reds, without: sdatc_without_stam,
                              corpus: reds, degradation: crf25_x4, metric: vmaf, published: {with: 44.53, without: 35.70, source: Table VII},

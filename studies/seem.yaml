@@ -58,6 +58,6 @@ suites:
 
 claims:
   seem_on_basicvsr: {title: SEEM beats BasicVSR trained as long, with: seem_basicvsr_vimeo, without: basicvsr_vimeo_tuned,
-                     corpus: vid4, degradation: bi_x4, metric: psnr, published: {with: 27.3260, without: 27.2222, source: Table 5}}
+                     corpus: vid4, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 27.3260, without: 27.2222, source: Table 5}}
   seem_on_edvr: {title: SEEM beats EDVR trained as long, with: seem_edvr_vimeo, without: edvr_vimeo_tuned,
-                 corpus: vid4, degradation: bi_x4, metric: psnr, published: {with: 27.3608, without: 27.3460, source: Table 5}}
+                 corpus: vid4, degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 27.3608, without: 27.3460, source: Table 5}}

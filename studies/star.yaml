@@ -47,8 +47,8 @@ suites:
 
 claims:
   star_frequency_loss: {title: STAR's frequency loss helps, with: star_reds, without: star_without_frequency,
-                        corpus: udm10, degradation: realworld_x4, metric: psnr, published: {with: 23.85, without: 23.69, source: Table 4}}
+                        corpus: udm10, degradation: realworld_x4, metric: psnr, margin: 0.05, published: {with: 23.85, without: 23.69, source: Table 4}}
   star_separation: {title: Separating low and high frequencies helps, with: star_reds, without: star_unseparated,
-                    corpus: udm10, degradation: realworld_x4, metric: psnr, published: {with: 23.85, without: 23.72, source: Table 4}}
+                    corpus: udm10, degradation: realworld_x4, metric: psnr, margin: 0.05, published: {with: 23.85, without: 23.72, source: Table 4}}
   star_order: {title: Low frequencies first beat the inverse order, with: star_reds, without: star_inverse,
-               corpus: udm10, degradation: realworld_x4, metric: psnr, published: {with: 23.85, without: 23.67, source: Table 4}}
+               corpus: udm10, degradation: realworld_x4, metric: psnr, margin: 0.05, published: {with: 23.85, without: 23.67, source: Table 4}}

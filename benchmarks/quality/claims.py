@@ -46,7 +46,7 @@ def _shipped(study: str) -> Params:
 
 
 def keep(workspace: Path) -> Path:
-    """Write the scores of a workspace's clips and its parameter counts; return the file.
+    """Write the scores of a workspace's clips and its networks' costs; return the file.
 
     Raises:
         VSRError: the workspace is not that of a shipped study `claims_*`, trained or tested
@@ -58,11 +58,12 @@ def keep(workspace: Path) -> Path:
         raise VSRError(f"{workspace} is not the workspace of one study claims_*: give another.")
     study = _shipped(names[0])
     if (
-        loaded.claims != study.claims
+        study.tested.keys() - loaded.tested.keys()
         or any(loaded.tests.corpora.get(name) != test for name, test in study.tests.corpora.items())
         or any(controls.settings(loaded, n) != controls.settings(study, n) for n in study.tested)
     ):
         raise VSRError(f"{workspace} differs from the study {names[0]}: undo the edits.")
+    loaded = loaded.model_copy(update={"claims": study.claims})  # they change no score
     cells = results.load(workspace / "results")
     for finding in claims.findings(loaded, cells):
         if finding.why:
@@ -75,7 +76,9 @@ def keep(workspace: Path) -> Path:
     of_clips = rows[rows["clip"].fillna("") != ""]
     RESULTS.mkdir(exist_ok=True)
     file = RESULTS / f"{names[0]}.csv"
-    pd.concat([counts, of_clips])[_COLUMNS].to_csv(file, index=False, float_format="%.8g")
+    pd.concat([counts, rows[rows.metric == "gmacs"], of_clips])[_COLUMNS].to_csv(
+        file, index=False, float_format="%.8g"
+    )
     return file
 
 
@@ -95,10 +98,21 @@ def findings(file: Path, only: str | None = None) -> list[claims.Finding]:
     tests = {only: tests[only]} if only else tests
     tested = study.model_copy(update={"tests": study.tests.model_copy(update={"corpora": tests})})
     cells = [_cell(*key, protocols) for key, protocols in scores.items()]
-    return [
-        replace(finding, parameters=int(parameters[finding.claim.with_[0]]))
-        for finding in claims.findings(tested, cells)
-    ]
+    gmacs = rows[rows.metric == "gmacs"].set_index(_COLUMNS[:3]).value.to_dict()
+
+    def with_costs(finding: claims.Finding) -> claims.Finding:
+        claim = finding.claim
+        ours, control = (
+            gmacs.get((side[0], finding.corpora[0], claim.degradation))
+            for side in (claim.with_, claim.without)
+        )
+        return replace(
+            finding,
+            parameters=int(parameters[claim.with_[0]]),
+            gmacs=(ours, control) if ours and control else None,
+        )
+
+    return list(map(with_costs, claims.findings(tested, cells)))
 
 
 def _cell(

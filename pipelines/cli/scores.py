@@ -193,7 +193,9 @@ def compare(
         console = Console()
         pairs = [comparison.pair for comparison in comparisons]
         leading = comparisons[0].metrics[0].name
-        ranked = answer.answers(pairs, runs, cells, leading, runs[0], statistics.replicates(loaded))
+        ranked = answer.answers(
+            pairs, runs, cells, leading, runs[0], statistics.replicates(loaded), loaded.margins
+        )
         if ranked:  # not if all runs differ only in their seed
             console.print(answer.terminal(ranked, console.width))
         for comparison in comparisons:

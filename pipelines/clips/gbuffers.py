@@ -93,6 +93,11 @@ def read(data: bytes, name: str) -> dict[str, np.ndarray]:
             differs in size from depth, is not finite, or is out of range.
     """
     buffers = _read_exr(data, name) if name.lower().endswith(".exr") else _read_npz(data, name)
+    return columns(buffers, name)
+
+
+def columns(buffers: Mapping[str, np.ndarray], name: str) -> dict[str, np.ndarray]:
+    """Check a renderer's depth, normals, motion and albedo, and convert them as `read` does."""
     _check_shapes(buffers, name)
     # Values beyond float32 become infinite, which `_check_finite` reports.
     with np.errstate(over="ignore"):

@@ -13,6 +13,7 @@ from pipelines.clips import parallax, places, video
 from pipelines.clips.corpora import (  # noqa: F401  # importing a layout registers it
     own,
     pairs,
+    rdg,
     reds,
     testsets,
     vimeo90k,
@@ -86,8 +87,9 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         VSRError: they do not match the clips of `list_clips`; see the module of the corpus's
             layout.
     """
-    if isinstance(corpus, params.Footage):
-        clips = own.rendered(corpus, places.find(corpus.source, root))
+    if isinstance(corpus, params.Footage | params.Rdg):
+        place = places.find(corpus.source, root)
+        clips = rdg.rendered(corpus, place) if corpus.kind == "rdg" else own.rendered(corpus, place)
         check_first_frames(clips)
         return sorted(clips, key=lambda clip: clip.name)
     if not isinstance(corpus, params.Parallax) or corpus.rendered is None:

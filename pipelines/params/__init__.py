@@ -15,7 +15,7 @@ from pydantic import ValidationError, field_validator
 
 from pipelines.params import faults, inheritance, references, yaml_files
 from pipelines.params.base import Name, Names, Split, Strict
-from pipelines.params.claims import Claim
+from pipelines.params.claims import Claim, Margin
 from pipelines.params.corpora import (
     GIVEN,
     RENDERED,
@@ -25,6 +25,7 @@ from pipelines.params.corpora import (
     Footage,
     Pairs,
     Parallax,
+    Rdg,
     Reds,
     Rendered,
     TestSet,
@@ -156,6 +157,8 @@ class Params(Strict):
     """The tables of the report."""
     claims: dict[Name, Claim] = {}
     """Experiments with and without a part, for the report to judge."""
+    margins: dict[str, Margin] = {}
+    """By metric, the loss up to which a faster method is recommended; 0.2 for `psnr` by default."""
 
     @field_validator("methods", mode="before")
     @classmethod

@@ -12,6 +12,7 @@ Subject = Literal["data", "steps", "seeds"]
 
 _ONE_OR_MORE = BeforeValidator(lambda value: [value] if isinstance(value, str) else value)
 Side = Annotated[Names, _ONE_OR_MORE, Field(min_length=1)]
+Margin = Annotated[FiniteFloat, Field(ge=0)]
 
 
 class PublishedFigures(Strict):
@@ -31,6 +32,9 @@ class Claim(Strict):
     the clips of `corpus`, or of all tested corpora together if it is not given. `protocol` replaces
     each corpus's lead protocol. The sides must have the same training data, steps and seeds, except
     for those that `subject` names. `note` is a caveat that is shown beside the verdict.
+
+    An effect whose whole interval lies within ±`margin`, in the metric's unit, is negligible. With
+    `pooled: false`, each corpus gets a verdict of its own.
     """
 
     model_config = ConfigDict(serialize_by_alias=True)
@@ -45,6 +49,8 @@ class Claim(Strict):
     subject: Annotated[list[Subject], _ONE_OR_MORE] = []
     published: PublishedFigures | None = None
     note: str | None = None
+    margin: Margin | None = None
+    pooled: bool = True
 
     @property
     def experiments(self) -> list[str]:

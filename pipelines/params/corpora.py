@@ -156,6 +156,16 @@ class Vimeo90k(Described):
     exclude: list[str] = []
 
 
+class Rdg(Described):
+    """The rendered data set of RDG's authors, with its LR frames and their G-buffers.
+
+    `source` holds `TrainData_sub`, `Testdata` or both.
+    """
+
+    kind: Literal["rdg"]
+    source: str
+
+
 class TestSet(Described):
     """A published test set. All its clips are test clips."""
 
@@ -171,6 +181,7 @@ Corpus = Annotated[
     | Unpaired
     | Reds
     | Vimeo90k
+    | Rdg
     | TestSet,
     Field(discriminator="kind"),
 ]  # fmt: skip

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pipelines.params import controls
-from pipelines.params.corpora import GIVEN, RENDERED, Footage, Pairs, Parallax, Unpaired
+from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import scale_range
 from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
 from pipelines.support.errors import VSRError, unknown
@@ -46,6 +46,10 @@ def check(params: Params) -> None:
     ):
         with _collected(errors):
             part(params, errors)
+    scored = {metric for test in params.tests.corpora.values() for metric in test.metrics}
+    for metric in params.margins:
+        with _collected(errors):
+            _known("metric of tests.corpora", metric, scored, "margins")
     # Claims follow the initial checkpoints of their experiments, so those must be valid.
     for key in () if errors else params.claims:
         with _collected(errors):
@@ -107,9 +111,8 @@ def _known_degradation(params: Params, corpus: str, degradation: str, user: str)
         return None
     if degradation != RENDERED:
         return _known("degradation", degradation, params.degradations, user)
-    if not (isinstance(source, Parallax) and source.rendered) and not (
-        isinstance(source, Footage) and source.kind == "gbuffers"
-    ):
+    rendered = isinstance(source, Parallax) and source.rendered
+    if not rendered and source.kind not in ("gbuffers", "rdg"):
         raise VSRError(
             f"params.yaml: {user}: the corpus {corpus} has no rendered LR clips: use another "
             "degradation."

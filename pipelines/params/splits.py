@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pipelines.params.base import Split
-from pipelines.params.corpora import Corpus, Embedded, Footage, Pairs, Reds, Vimeo90k
+from pipelines.params.corpora import Corpus, Embedded, Footage, Pairs, Rdg, Reds, Vimeo90k
 
 
 def splits(corpus: Corpus) -> set[Split]:
@@ -17,6 +17,6 @@ def splits(corpus: Corpus) -> set[Split]:
             return {corpus.split or "test", *corpus.splits.values()}
         case Reds() if corpus.partition == "official":
             return {"train", "validation"}
-        case Reds() | Vimeo90k():
+        case Reds() | Vimeo90k() | Rdg():
             return {"train", "test"}
     return {"test"}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 from types import MappingProxyType
@@ -15,7 +15,14 @@ from pipelines import metrics
 from pipelines.params import Params, Unpaired
 from pipelines.report.analysis import facts, tables, titles
 from pipelines.report.analysis.overview import difference
-from pipelines.report.analysis.statistics import FEWEST, LEVEL, Difference, Spread, spread
+from pipelines.report.analysis.statistics import (
+    LEVEL,
+    MOST,
+    Difference,
+    Spread,
+    clips_to_decide,
+    spread,
+)
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
 from pipelines.report.analysis.terminal_table import terminal_table
@@ -28,6 +35,9 @@ QUESTION = (
 
 FASTER = 0.9
 """The share of the best method's time below which another is faster. Timings vary by about a tenth."""
+
+MARGINS: Mapping[str, float] = MappingProxyType({"psnr": 0.2})
+"""The defaults of `margins` in params.yaml: by metric, the loss that a faster method may have."""
 
 
 @dataclass(frozen=True)
@@ -80,12 +90,16 @@ class Contender:
 
 @dataclass(frozen=True)
 class Answer:
-    """The ranking of two or more methods on a test pair by one metric, best first."""
+    """The ranking of two or more methods on a test pair by one metric, best first.
+
+    `margin` is the loss that is acceptable for a faster method, in the metric's unit; None for none.
+    """
 
     pair: Pair
     metric: Heading
     reference: str
     ranked: tuple[Contender, ...]
+    margin: float | None = None
 
     @property
     def best(self) -> Contender:
@@ -100,40 +114,81 @@ class Answer:
         """The methods whose difference from the best one is not significant."""
         return tuple(contender.method for contender in self.ranked[1:] if contender.near(self.best))
 
-    @property
-    def recommended(self) -> Contender:
-        """The fastest method that is not significantly worse than the best one.
+    def _faster(self) -> Iterator[tuple[Contender, Difference, float]]:
+        """The methods that are faster than the best, each with its loss and its share of the time.
 
-        It is the best one itself if there are too few clips for any difference to be significant.
         Only times from the hardware and settings of the best one are compared.
         """
-        best, timing = self.best, self.best.cell.timing
+        timing = self.best.cell.timing
         if timing is None or timing.without_priors:
-            return best
-        level = {
-            contender.method: own.seconds_per_frame
-            for contender in self.ranked[1:]
-            if contender.near(best)
-            and (contender.behind is None or contender.behind.clips >= FEWEST)
-            and (own := contender.cell.timing)
-            and (own.hardware, own.threads) == (timing.hardware, timing.threads)
-            and not own.without_priors
-            and own.seconds_per_frame < FASTER * timing.seconds_per_frame
-        }
-        fastest = min(level, key=level.__getitem__, default=best.method)
-        return next(contender for contender in self.ranked if contender.method == fastest)
+            return
+        for contender in self.ranked[1:]:
+            if (
+                contender.behind
+                and (own := contender.cell.timing)
+                and (own.hardware, own.threads) == (timing.hardware, timing.threads)
+                and not own.without_priors
+                and own.seconds_per_frame < FASTER * timing.seconds_per_frame
+            ):
+                yield contender, contender.behind, own.seconds_per_frame / timing.seconds_per_frame
+
+    def _choice(self) -> tuple[Contender, float]:
+        """The recommended method, and its share of the best method's time."""
+        as_good = (
+            (contender, share)
+            for contender, loss, share in self._faster()
+            if self.margin and loss.within(self.margin)
+        )
+        return min(as_good, key=lambda choice: choice[1], default=(self.best, 1.0))
+
+    @property
+    def recommended(self) -> Contender:
+        """The fastest method whose loss is within the margin with its whole interval, or the best."""
+        return self._choice()[0]
+
+    @property
+    def rule(self) -> str:
+        """A sentence on how the recommended method is chosen."""
+        if not self.margin:
+            return "The best method is recommended."
+        return (
+            "A faster method is recommended only if the whole interval of its loss is within "
+            f"{self._amount(self.margin)}."
+        )
 
     def advice(self) -> str:
         """A sentence that recommends a method other than the best; empty if there is none."""
-        chosen, best = self.recommended, self.best
-        if chosen is best or not (chosen.cell.timing and best.cell.timing):
+        chosen, share = self._choice()
+        if chosen is self.best or not self.margin:
             return ""
-        share = chosen.cell.timing.seconds_per_frame / best.cell.timing.seconds_per_frame
-        behind = _with_unit(self.metric, self.metric.write(abs(best.value - chosen.value)))
         return (
-            f"Use {chosen.label} on {self.pair.label}: it is {behind} behind the best, which is "
-            f"not significant, and takes {share:.0%} of its time."
+            f"Use {chosen.label} on {self.pair.label}: it is "
+            f"{self._amount(self.best.value - chosen.value)} behind the best, within the margin of "
+            f"{self._amount(self.margin)}, and takes {share:.0%} of its time."
         )
+
+    def undecided(self) -> str:
+        """A sentence on how many clips would show whether a faster method is within the margin.
+
+        It concerns the best such method. It is empty if there is none, or if one is recommended.
+        """
+        if not self.margin or self.recommended is not self.best:
+            return ""
+        for contender, loss, _ in self._faster():
+            if loss.beyond(self.margin):
+                continue
+            if count := clips_to_decide(loss, self.margin):
+                needed = f"About {count} clips instead of {loss.clips}"
+            else:
+                needed = "More clips" if loss.clips == 1 else f"Only over {MOST:,} clips"
+            return (
+                f"{needed} would show whether the faster {contender.label} is within "
+                f"{self._amount(self.margin)} of the best."
+            )
+        return ""
+
+    def _amount(self, value: float) -> str:
+        return _with_unit(self.metric, self.metric.write(abs(value)))
 
 
 def answers(
@@ -143,6 +198,7 @@ def answers(
     metric: str = "psnr",
     reference: str | None = None,
     replicates: Mapping[str, Sequence[str]] = MappingProxyType({}),
+    margins: Mapping[str, float] = MARGINS,
 ) -> list[Answer]:
     """Rank the methods on each test pair where at least two of them have a value of the metric.
 
@@ -155,9 +211,11 @@ def answers(
             network is `bicubic`, or else the first method.
         replicates: experiments that differ only in their seed, see `statistics.replicates`. Each
             group counts as one method.
+        margins: by metric, margins that replace those of `MARGINS`.
     """
     rankings = []
     head = tables.heading(metric)
+    margin = margins.get(metric, MARGINS.get(metric))
     if reference is None:
         bicubic = {cell.method for cell in cells if cell.network == "bicubic"}
         reference = next((method for method in methods if method in bicubic), methods[0])
@@ -194,7 +252,7 @@ def answers(
             )
             for cell, scores, seeds in entries
         )
-        rankings.append(Answer(pair, head, reference, tuple(ranked)))
+        rankings.append(Answer(pair, head, reference, tuple(ranked), margin))
     return rankings
 
 
@@ -262,7 +320,12 @@ def by_metric(params: Params, cells: Sequence[Cell]) -> list[list[Answer]]:
     return [
         rankings
         for metric, metric_pairs in pairs.items()
-        if methods and (rankings := answers(metric_pairs, methods, cells, metric, None, repeated))
+        if methods
+        and (
+            rankings := answers(
+                metric_pairs, methods, cells, metric, None, repeated, params.margins
+            )
+        )
     ]
 
 
@@ -299,7 +362,7 @@ def sentence(found: Sequence[Answer]) -> str:
         )
     wins = sum(other.best.method == best.method for other in found)
     count = f"It is best on {wins} of {len(found)} pairs." if len(found) > 1 else ""
-    return " ".join(filter(None, (first.advice(), f"{text}.", count)))
+    return " ".join(filter(None, (first.advice(), f"{text}.", count, first.undecided())))
 
 
 def briefly(names: Sequence[str]) -> str:
@@ -400,8 +463,9 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
         if machines
         else ""
     )
-    if any(ranking.advice() for ranking in found):
-        legend += " Recommended: the fastest method that is not significantly worse than the best."
+    if any(ranking.advice() or ranking.undecided() for ranking in found):
+        legend += f" {first.rule}"
+    undecided = [f"{each.pair.label}: {text}" for each in found if (text := each.undecided())]
     titled = {
         entry.label: entry.title
         for ranking in found
@@ -419,6 +483,7 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
         Text(f"Which method is best{corpus}", style="bold"),
         table,
         *map(Text, textwrap.wrap(legend, width)),
+        *(Text(line) for text in undecided for line in textwrap.wrap(text, width)),
         *map(Text, textwrap.wrap(" ".join(caveats), width)),
         *map(
             Text,

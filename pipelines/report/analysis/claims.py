@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from itertools import product
 from statistics import fmean
 
 from pipelines.params import Claim, Params, controls
-from pipelines.report.analysis import overview, statistics, tables
+from pipelines.report.analysis import facts, overview, statistics, tables
 from pipelines.report.analysis.statistics import Difference
 from pipelines.results import Cell
 
 CONFIRMED, NOT_SIGNIFICANT, CONTRADICTED = "confirmed", "not significant", "contradicted"
+NEGLIGIBLE = "negligible"
 NO_RESULT = "no result"
 _VERDICTS = {"better": CONFIRMED, "not distinguishable": NOT_SIGNIFICANT, "worse": CONTRADICTED}
 
@@ -23,6 +24,8 @@ METHOD = (
     "interval covers seeds and clips. A verdict holds for the size of network and training at "
     "which it was reached."
 )
+HOLM = "The verdict survives Holm's correction for the number of verdicts in its study."
+"""The meaning of `Finding.mark`."""
 
 ByClip = dict[str, float]
 """Values by `corpus/clip`."""
@@ -33,7 +36,8 @@ class Finding:
     """The outcome of testing one claim.
 
     Attributes:
-        key, claim: its entry in params.yaml.
+        key, claim: its entry in params.yaml. If its corpora are not pooled, the key ends with
+            `@<corpus>`.
         metric: the display format of its metric.
         corpora: the corpora whose clips were pooled.
         differences: the settings in which its sides differ, one line each.
@@ -44,6 +48,9 @@ class Finding:
         why: the reason why `means` and `effect` are None, if they are.
         drifts: whether a network that diverges on long clips was tested in longer passes than the
             clips of its training.
+        gmacs: GMAC per frame of the first corpus with and without the part; None if not counted.
+        scores: the values with and without the part, for each seed; None without a result.
+        survives: whether the verdict survives Holm's correction among all findings of params.yaml.
     """
 
     key: str
@@ -57,10 +64,14 @@ class Finding:
     effect: Difference | None
     why: str | None
     drifts: bool
+    gmacs: tuple[float, float] | None = None
+    scores: tuple[Sequence[ByClip], Sequence[ByClip]] | None = field(default=None, repr=False)
+    survives: bool = False
 
     @property
     def title(self) -> str:
-        return self.claim.title or self.key
+        name, _, corpus = self.key.partition("@")
+        return (self.claim.title or name) + (f", on {corpus}" if corpus else "")
 
     @property
     def seeds(self) -> int:
@@ -68,8 +79,26 @@ class Finding:
 
     @property
     def verdict(self) -> str:
-        """`CONFIRMED`, `NOT_SIGNIFICANT`, `CONTRADICTED` or `NO_RESULT`."""
-        return _VERDICTS[self.effect.verdict] if self.effect else NO_RESULT
+        """`CONFIRMED`, `NEGLIGIBLE`, `NOT_SIGNIFICANT`, `CONTRADICTED` or `NO_RESULT`."""
+        return self._judge(self.effect) if self.effect else NO_RESULT
+
+    def _judge(self, effect: Difference) -> str:
+        margin = self.claim.margin
+        return NEGLIGIBLE if margin and effect.within(margin) else _VERDICTS[effect.verdict]
+
+    def holds_at(self, level: float) -> bool:
+        """Whether the verdict decides the claim, and is the same at this confidence level."""
+        if self.scores is None or self.verdict == NOT_SIGNIFICANT:
+            return False
+        effect = statistics.paired_over_seeds(
+            *self.scores, bool(self.metric.higher), self.metric.resolution, level
+        )
+        return self._judge(effect) == self.verdict
+
+    @property
+    def mark(self) -> str:
+        """What tables append to the verdict; see `HOLM`."""
+        return "†" if self.survives else ""
 
     @property
     def published(self) -> float | None:
@@ -88,6 +117,13 @@ class Finding:
             f"{', '.join(size)}; {_counted(self.effect.clips, 'clip')} of "
             f"{' and '.join(self.corpora)} under {self.claim.degradation}"
         ]
+        if self.gmacs and self.gmacs[0] != self.gmacs[1]:
+            ours, control = map(facts.human, self.gmacs)
+            sentences.append(
+                f"A frame of {self.corpora[0]} takes {ours} GMAC, against the control's {control}"
+            )
+        if self.verdict == NEGLIGIBLE:
+            sentences.append(f"The margin is {self.claim.margin:g} {self.metric.unit}".rstrip())
         if self.seeds == 1:
             sentences.append("With one seed, the interval covers only the clips")
         if self.effect.clips < statistics.FEWEST:
@@ -130,29 +166,45 @@ def findings(params: Params, cells: Iterable[Cell]) -> list[Finding]:
     """Judge every claim of params.yaml, in its order.
 
     A claim gets a verdict only when all of its experiments have been scored on all of its corpora.
-    Corpora to which none of them applies are left out.
+    Corpora to which none of them applies are left out. A claim that is not `pooled` has a finding
+    for each corpus.
     """
     index = tables.find(cells)
-    return [_finding(params, key, index) for key in params.claims]
+    found = []
+    for key, claim in params.claims.items():
+        candidates = params.suite_of(key).corpora
+        corpora = [
+            corpus
+            for corpus in candidates
+            if any(
+                (cell := index.get((name, corpus, claim.degradation))) is None or cell.applicable
+                for name in claim.experiments
+            )
+        ]
+        if claim.pooled or not corpora:
+            found.append(_finding(params, key, corpora, index))
+        else:
+            found += [
+                replace(_finding(params, key, [corpus], index), key=f"{key}@{corpus}")
+                for corpus in corpora
+            ]
+    surviving = statistics.holm([finding.holds_at for finding in found])
+    return [
+        replace(finding, survives=survives)
+        for finding, survives in zip(found, surviving, strict=True)
+    ]
 
 
-def _finding(params: Params, key: str, index: Mapping[tuple[str, str, str], Cell]) -> Finding:
+def _finding(
+    params: Params, key: str, corpora: Sequence[str], index: Mapping[tuple[str, str, str], Cell]
+) -> Finding:
     claim = params.claims[key]
     metric = tables.heading(claim.metric)
-    candidates = params.suite_of(key).corpora
-    corpora = [
-        corpus
-        for corpus in candidates
-        if any(
-            (cell := index.get((name, corpus, claim.degradation))) is None or cell.applicable
-            for name in claim.experiments
-        )
-    ]
     means, effect, why = None, None, None
     try:
         one, other = (
             [
-                _by_clip(params, claim, name, corpora or candidates, index)
+                _by_clip(params, claim, name, corpora or params.suite_of(key).corpora, index)
                 for name in controls.by_seed(params, side)
             ]
             for side in (claim.with_, claim.without)
@@ -167,6 +219,11 @@ def _finding(params: Params, key: str, index: Mapping[tuple[str, str, str], Cell
         why = str(missing)
     first = claim.with_[0]
     costs = (cell.cost for cell in index.values() if cell.method == first and cell.cost)
+    gmacs = [
+        cell.cost.gmacs
+        for name, corpus in product((first, claim.without[0]), corpora[:1])
+        if (cell := index.get((name, corpus, claim.degradation))) and cell.cost
+    ]
     return Finding(
         key=key,
         claim=claim,
@@ -175,6 +232,8 @@ def _finding(params: Params, key: str, index: Mapping[tuple[str, str, str], Cell
         differences=tuple(controls.differences(params, claim)),
         steps=controls.steps(controls.settings(params, first)),
         parameters=next((cost.parameters for cost in costs), None),
+        gmacs=(gmacs[0], gmacs[1]) if len(gmacs) == 2 else None,
+        scores=(one, other) if effect else None,
         means=means,
         effect=effect,
         why=why,
@@ -231,7 +290,8 @@ def _mean(seeds: Sequence[ByClip]) -> float:
 def count(found: Sequence[Finding]) -> str:
     """A sentence such as `3 claims: 2 confirmed, 1 not significant.`; empty without claims."""
     counts = Counter(finding.verdict for finding in found)
-    names = {verdict: verdict for verdict in _VERDICTS.values()} | {NO_RESULT: "without a result"}
+    verdicts = CONFIRMED, NEGLIGIBLE, NOT_SIGNIFICANT, CONTRADICTED
+    names = {verdict: verdict for verdict in verdicts} | {NO_RESULT: "without a result"}
     parts = [f"{counts[verdict]} {name}" for verdict, name in names.items() if counts[verdict]]
     return f"{_counted(len(found), 'claim')}: {', '.join(parts)}." if found else ""
 
@@ -260,4 +320,8 @@ def record(finding: Finding) -> dict[str, str | float | None]:
         "steps": finding.steps,
         "differences": "; ".join(finding.differences),
         "note": finding.why or claim.note,
+        "margin": claim.margin,
+        "survives_holm": finding.survives,
+        "gmacs_with": finding.gmacs[0] if finding.gmacs else None,
+        "gmacs_without": finding.gmacs[1] if finding.gmacs else None,
     }

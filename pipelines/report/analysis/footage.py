@@ -85,7 +85,8 @@ class Footage:
         )
         return (
             f"For footage like {names}, {ranking.best.named} is best, "
-            f"with {value} on {ranking.pair.label}. {significance}. {ranking.advice()}"
+            f"with {value} on {ranking.pair.label}. {significance}. "
+            f"{ranking.advice() or ranking.undecided()}"
         ).rstrip()
 
     @property
@@ -169,7 +170,9 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
                 cell.model_copy(update={"timing": _timing(cell, cells, size)})
                 for cell in pair_cells
             ]
-            for ranked in answer.answers([pair], suite.methods, timed, METRIC, replicates=repeated):
+            for ranked in answer.answers(
+                [pair], suite.methods, timed, METRIC, replicates=repeated, margins=params.margins
+            ):
                 reached = reproduced(pair_cells, params.recipes.get(pair.degradation, []))
                 clips = tuple(_clip(name, clip, reached) for name, clip in suite.footage.items())
                 lr = next((cell.lr for cell in pair_cells if cell.lr), None)

@@ -122,7 +122,9 @@ def pick(
     for pair in tables.tested_pairs(params):
         if not reduces(params, pair.degradation, scale):
             continue
-        rankings = answer.answers([pair], list(params.tested), cells, metric, replicates=repeated)
+        rankings = answer.answers(
+            [pair], list(params.tested), cells, metric, replicates=repeated, margins=params.margins
+        )
         on_pair = [
             cell
             for cell in cells

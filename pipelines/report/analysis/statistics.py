@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import statistics
-from collections.abc import Iterable, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -17,6 +18,9 @@ from pipelines.support.errors import VSRError
 LEVEL = 0.95
 FEWEST = 3
 """Minimum number of clips for a difference to be significant."""
+
+MOST = 1000
+"""The largest number of clips that is worth suggesting."""
 
 Verdict = Literal["better", "worse", "not distinguishable"]
 
@@ -39,6 +43,18 @@ class Difference:
     def verdict_text(self) -> str:
         """The verdict as the report words it. JSON and CSV output keep the value of `verdict`."""
         return "not significant" if self.verdict == "not distinguishable" else self.verdict
+
+    def within(self, margin: float) -> bool:
+        """Whether the whole interval lies within ±`margin`, on at least `FEWEST` clips."""
+        if self.low is None or self.high is None or self.clips < FEWEST:
+            return False
+        return -margin <= self.low and self.high <= margin
+
+    def beyond(self, margin: float) -> bool:
+        """Whether the whole interval lies outside ±`margin`, on at least `FEWEST` clips."""
+        if self.low is None or self.high is None or self.clips < FEWEST:
+            return False
+        return self.high < -margin or margin < self.low
 
 
 @dataclass(frozen=True)
@@ -76,6 +92,7 @@ def paired_over_seeds(
     other: Sequence[Mapping[str, float]],
     higher_is_better: bool = True,
     resolution: float = 0.0,
+    level: float = LEVEL,
 ) -> Difference:
     """Like `paired`, for methods that were trained repeatedly: the interval covers seeds and clips.
 
@@ -89,6 +106,7 @@ def paired_over_seeds(
     Args:
         one, other: for each seed, finite values by clip. The seeds are paired in order.
         higher_is_better, resolution: see `paired`.
+        level: the confidence level of the interval.
     """
     clips = sorted(set(one[0]).intersection(*one, *other))
     by_seed = [
@@ -100,17 +118,54 @@ def paired_over_seeds(
     mean = statistics.fmean(of_clips)
     if len(clips) == 1:
         return Difference(mean, None, None, 1, "not distinguishable")
-    half = math.hypot(_half_width(of_clips), _half_width(of_seeds) if len(of_seeds) > 1 else 0)
+    half = math.hypot(
+        *(
+            statistics.stdev(values) * _half_width(len(values), level)
+            for values in (of_clips, of_seeds)
+            if len(values) > 1
+        )
+    )
     verdict: Verdict = "better" if (mean > 0) == higher_is_better else "worse"
     if len(clips) < FEWEST or abs(mean) <= half or abs(mean) < resolution:
         verdict = "not distinguishable"
     return Difference(mean, mean - half, mean + half, len(clips), verdict)
 
 
-def _half_width(values: Sequence[float]) -> float:
-    """Half the width of Student's confidence interval for the mean of two or more values."""
-    quantile = float(stdtrit(len(values) - 1, (1 + LEVEL) / 2))
-    return quantile * statistics.stdev(values) / math.sqrt(len(values))
+def _half_width(count: int, level: float = LEVEL) -> float:
+    """Half the width of Student's interval for the mean of `count` values with a deviation of 1."""
+    return float(stdtrit(count - 1, (1 + level) / 2)) / math.sqrt(count)
+
+
+def clips_to_decide(difference: Difference, margin: float) -> int | None:
+    """Estimate how many clips would show whether a result of `paired` is within ±`margin`.
+
+    It assumes that the mean and the deviation over clips stay as they are. The result is None for a
+    single clip, and if more than `MOST` clips are needed.
+    """
+    if difference.high is None:
+        return None
+    deviation = (difference.high - difference.mean) / _half_width(difference.clips)
+    gap = abs(margin - abs(difference.mean))
+    count = bisect_left(
+        range(MOST + 1), True, lo=FEWEST, key=lambda clips: deviation * _half_width(clips) <= gap
+    )
+    return count if count <= MOST else None
+
+
+def holm(tests: Sequence[Callable[[float], bool]]) -> list[bool]:
+    """Return which of a family of tests pass after Holm's correction for their number.
+
+    A test takes a confidence level and says whether it passes at that level. The error rate
+    1 - `LEVEL` is shared among the tests that have not passed yet, until no further one passes
+    (Holm, "A Simple Sequentially Rejective Multiple Test Procedure", Scand. J. Statist. 6, 1979).
+    """
+    passed = [False] * len(tests)
+    while left := passed.count(False):
+        level = 1 - (1 - LEVEL) / left
+        passed = [done or test(level) for done, test in zip(passed, tests, strict=True)]
+        if passed.count(False) == left:
+            break
+    return passed
 
 
 def spread(values: Iterable[float]) -> Spread:

@@ -16,12 +16,18 @@ from pipelines.report.render import formats, latex
 from pipelines.support.spreadsheets import as_text
 
 _STYLES = {claims.CONFIRMED: "green", claims.CONTRADICTED: "red"}
+_DAGGER = r"\dag{}"
 
 
 def footnotes(found: Sequence[Finding]) -> dict[str, int]:
     """Number the distinct `conditions` of the findings from 1."""
     distinct = dict.fromkeys(finding.conditions for finding in found)
     return {text: number for number, text in enumerate(distinct, 1)}
+
+
+def legend(found: Sequence[Finding]) -> list[str]:
+    """The line that explains `Finding.mark`, if a finding has it."""
+    return [f"{finding.mark} {claims.HOLM}" for finding in found if finding.survives][:1]
 
 
 def terminal(found: Sequence[Finding]) -> Group:
@@ -33,10 +39,10 @@ def terminal(found: Sequence[Finding]) -> Group:
         table.add_row(
             Text(f"{title} [{notes[finding.conditions]}]"),
             *map(Text, values),
-            Text(verdict, _STYLES.get(verdict, "dim")),
+            Text(verdict + finding.mark, _STYLES.get(verdict, "dim")),
         )
-    footer = (Text(f"[{number}] {text}", "dim") for text, number in notes.items())
-    return Group(Text(claims.count(found), "bold"), table, *footer)
+    footer = legend(found) + [f"[{number}] {text}" for text, number in notes.items()]
+    return Group(Text(claims.count(found), "bold"), table, *(Text(line, "dim") for line in footer))
 
 
 def markdown(found: Sequence[Finding]) -> str:
@@ -45,9 +51,10 @@ def markdown(found: Sequence[Finding]) -> str:
     rows = []
     for finding in found:
         *cells, verdict = map(formats.escape, finding.cells())
-        rows.append([*cells, f"{verdict} <sup>{notes[finding.conditions]}</sup>"])
-    footer = [f"<sup>{number}</sup> {formats.escape(text)}<br>" for text, number in notes.items()]
-    return "\n".join([formats.grid(claims.COLUMNS, rows), *footer, ""])
+        rows.append([*cells, f"{verdict}{finding.mark} <sup>{notes[finding.conditions]}</sup>"])
+    footer = legend(found)
+    footer += [f"<sup>{number}</sup> {formats.escape(text)}" for text, number in notes.items()]
+    return "\n".join([formats.grid(claims.COLUMNS, rows), *(f"{line}<br>" for line in footer), ""])
 
 
 def as_latex(found: Sequence[Finding]) -> str:
@@ -56,13 +63,14 @@ def as_latex(found: Sequence[Finding]) -> str:
     rows = [
         latex.row(
             *map(latex.escape, finding.cells()[:-1]),
-            f"{finding.verdict}$^{{{notes[finding.conditions]}}}$",
+            f"{finding.verdict}{_DAGGER * finding.survives}$^{{{notes[finding.conditions]}}}$",
         )
         for finding in found
     ]
     header = latex.row(*(latex.escape(column.capitalize()) for column in claims.COLUMNS))
-    legend = "".join(f" $^{{{number}}}$~{latex.escape(text)}" for text, number in notes.items())
-    caption = latex.escape(claims.METHOD) + legend
+    footer = "".join(f" $^{{{number}}}$~{latex.escape(text)}" for text, number in notes.items())
+    holm = f" {_DAGGER}~{latex.escape(claims.HOLM)}" if legend(found) else ""
+    caption = latex.escape(claims.METHOD) + holm + footer
     return latex.floating("claims", caption, "llrrrl", [header, r"\midrule", *rows])
 
 

@@ -154,6 +154,7 @@ def _content(
         "claim_count": claims.count(findings),
         "claim_columns": claims.COLUMNS,
         "claim_method": claims.METHOD,
+        "claim_holm": claims.HOLM,
         "forest": forest.plot(findings),
         "footage": footage.answers(params, cells),
         "clip_columns": footage.CLIP_COLUMNS,

@@ -7,6 +7,7 @@ from __future__ import annotations
 import io
 import json
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from scipy.stats import ttest_rel
 from pipelines import results as reading
 from pipelines.params import Params
 from pipelines.report.analysis import answer, facts, tables, titles
+from pipelines.report.analysis.statistics import paired
 from pipelines.report.render import formats
 from tests.support import choices, fabricated
 from tests.support.networks.tiny_networks import TINY
@@ -142,7 +144,7 @@ def test_long_names_wrap_and_leave_the_figures_whole(params, cells):
 def test_the_fastest_method_that_is_as_good_is_recommended(
     params: Params, cells: list[reading.Cell]
 ) -> None:
-    def timed(**changes: dict[str, Any]) -> answer.Answer:
+    def timed(margin=1.0, **changes: dict[str, Any]) -> answer.Answer:
         same = {"seconds_per_frame": 1.0, "hardware": "one", "threads": 1}
         again = [
             cell.model_copy(
@@ -153,18 +155,50 @@ def test_the_fastest_method_that_is_as_good_is_recommended(
             for cell in cells
             if cell.timing
         ]
-        return answer.answers(tables.tested_pairs(params)[:1], list(params.tested), again)[0]
+        margins = {} if margin is None else {"psnr": margin}
+        return answer.by_metric(params.model_copy(update={"margins": margins}), again)[0][0]
 
     fast = {"seconds_per_frame": 0.25}
     one = timed(basicvsr_bi=fast, bicubic={"seconds_per_frame": 0.01})
     assert (one.best.method, one.recommended.method) == ("seem_basicvsr_only_bi", "basicvsr_bi")
     assert answer.sentence([one]).startswith(
-        "Use basicvsr_bi on parallax · bi_x2: it is 0.07 dB behind the best, which is not "
-        "significant, and takes 25% of its time."
+        "Use basicvsr_bi on parallax · bi_x2: it is 0.07 dB behind the best, within the margin of "
+        "1.00 dB, and takes 25% of its time."
     )
     for doubt in {"seconds_per_frame": 0.95}, {"hardware": "other"}, {"without_priors": True}:
         one = timed(basicvsr_bi=fast | doubt)
         assert one.recommended is one.best and not one.advice()
+
+    # The loss is 0.067 with a deviation of 0.351, so t s / sqrt(n) <= 0.133 needs n = 30.
+    one = timed(None, basicvsr_bi=fast)
+    doubt = (
+        "About 30 clips instead of 3 would show whether the faster basicvsr_bi is within 0.20 dB"
+    )
+    assert one.recommended is one.best and "basicvsr_bi" in one.level
+    console = Console(file=io.StringIO(), width=200)
+    console.print(answer.terminal([one], 200))
+    assert doubt in answer.sentence([one]) and doubt in console.file.getvalue()
+    assert not timed(None, bicubic=fast).undecided() and not timed(0, basicvsr_bi=fast).undecided()
+
+
+def share_recommended(one, clips, loss, deviation, studies):
+    """The share of simulated studies that recommend a faster method which did not score best."""
+    timing = one.best.cell.timing.model_copy(update={"seconds_per_frame": 1e-6})
+    faster = replace(one.second, cell=one.best.cell.model_copy(update={"timing": timing}))
+    chosen = []
+    for scores in np.random.default_rng(clips).normal(-loss, deviation, (studies, clips)):
+        behind = paired(dict(enumerate(scores.tolist())), dict.fromkeys(range(clips), 0.0))
+        if behind.mean < 0:
+            study = replace(one, ranked=(one.best, replace(faster, behind=behind)))
+            chosen.append(study.recommended is not one.best)
+    return np.mean(chosen)
+
+
+def test_few_clips_do_not_recommend_a_worse_method(params, cells):
+    one = answer.by_metric(params, cells)[0][0]
+    for clips, deviation in product((3, 4, 10, 30), (0.1, 0.3, 1)):
+        assert share_recommended(one, clips, 0.5, deviation, 200) < 0.05
+    assert share_recommended(one, 30, 0.05, 0.1, 100) > 0.95
 
 
 def test_seeds_of_an_experiment_count_as_one_method(

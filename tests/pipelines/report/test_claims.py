@@ -14,9 +14,10 @@ from mlflow import MlflowClient
 from pipelines import results
 from pipelines.report import papers
 from pipelines.report.analysis import claims
-from pipelines.report.analysis.statistics import paired, paired_over_seeds
+from pipelines.report.analysis.statistics import holm, paired, paired_over_seeds
 from pipelines.runtime.tracking import claims as tracked
 from pipelines.support import checkout
+from pipelines.support.errors import VSRError
 from pipelines.training.validation import long_clip
 from pipelines.workspace import costs, creation, studies, yaml_editor
 from tests.support import choices, fabricated
@@ -131,6 +132,62 @@ def test_all_corpora_count_and_no_verdict_rests_on_a_part_of_them(tmp_path):
     assert (both.clips, both.mean, one.clips, one.mean) == pytest.approx((8, 0.6, 4, 0.7))
 
 
+def test_corpora_that_are_not_pooled_have_their_own_verdicts(tmp_path):
+    score(tmp_path, GAINS)
+    score(tmp_path, -GAINS, corpus="mine")
+    assert judged(tmp_path, two_corpora()).verdict == "not significant"
+    found = claims.findings(checked(two_corpora(pooled=False)), results.load(tmp_path / "results"))
+    assert [(each.key, each.title, each.verdict) for each in found] == [
+        ("width@parallax", "width, on parallax", "confirmed"),
+        ("width@mine", "width, on mine", "contradicted"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("gains", "margin", "verdict"),
+    [
+        (-GAINS, 0.8, "negligible"),
+        (-GAINS, 0.7, "contradicted"),
+        (GAINS - 0.5, 0.3, "negligible"),
+        (GAINS - 0.5, 0.2, "not significant"),
+    ],
+)
+def test_an_effect_is_negligible_only_with_its_whole_interval(tmp_path, gains, margin, verdict):
+    score(tmp_path, gains)  # the interval's half width is 0.26
+    finding = judged(tmp_path, tree(margin=margin))
+    assert finding.verdict == verdict and claims.count([finding]) == f"1 claim: 1 {verdict}."
+
+
+def test_a_margin_of_an_untested_metric_is_refused():
+    with pytest.raises(VSRError, match="margins.*psrn"):
+        checked(tree() | {"margins": {"psrn": 0.1}})
+
+
+def test_holm_agrees_with_adjusted_p_values():
+    for values in np.random.default_rng(0).uniform(0, 0.06, (200, 4)):
+        adjusted = np.maximum.accumulate(np.sort(values) * [4, 3, 2, 1])[values.argsort().argsort()]
+        assert holm([lambda level, p=p: p < 1 - level for p in values]) == list(adjusted < 0.05)
+
+
+def test_a_narrow_verdict_does_not_survive_beside_an_undecided_one(tmp_path):
+    score(tmp_path, GAINS - 0.2)
+    assert judged(tmp_path, tree()).survives
+    score(tmp_path, GAINS - 0.5, corpus="mine")
+    found = claims.findings(checked(two_corpora(pooled=False)), results.load(tmp_path / "results"))
+    assert [each.verdict + each.mark for each in found] == ["confirmed", "not significant"]
+
+
+def test_a_verdict_has_the_cost_of_both_sides(tmp_path):
+    score(tmp_path, GAINS)
+    cells = []
+    for cell in results.load(tmp_path / "results"):
+        gmacs = 400 if cell.method in WIDE else 100
+        cost = results.Cost(parameters=1, gmacs=gmacs, gmacs_without_deform=0, lr=(8, 8))
+        cells.append(cell.model_copy(update={"cost": cost}))
+    (finding,) = claims.findings(checked(tree()), cells)
+    assert "parallax takes 400 GMAC, against the control's 100." in finding.conditions
+
+
 def test_a_corpus_that_neither_side_restores_is_left_out(tmp_path):
     score(tmp_path, GAINS)
     for name in (*WIDE, *NARROW):
@@ -187,9 +244,11 @@ def test_every_format_has_both_effects_and_keeps_text_as_text(tmp_path):
     (record,) = pd.read_csv(out / "claims.csv").to_dict("records")
     assert (record["effect"], record["published"]) == pytest.approx((0.5, 0.2))
     assert record["title"].startswith("'=") and record["differences"].startswith("options.channels")
-    assert "| +0.20 | +0.50 | +0.24 to +0.76 | confirmed" in (out / "report.md").read_text()
+    assert "| +0.20 | +0.50 | +0.24 to +0.76 | confirmed†" in (out / "report.md").read_text()
     latex = (out / "claims.tex").read_text()
-    assert r"& +0.20 & +0.50 & +0.24 to +0.76 & confirmed$^{1}$ \\" in latex and r"5\%" in latex
+    assert (
+        r"& +0.20 & +0.50 & +0.24 to +0.76 & confirmed\dag{}$^{1}$ \\" in latex and r"5\%" in latex
+    )
     drawing = (out / "claims.svg").read_text()
     assert {"confirmed", "published"} <= set(ET.fromstring(drawing).itertext())
     assert "var(" not in drawing and "currentColor" not in drawing

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import ctypes
 import struct
+import warnings
 from array import array
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -28,7 +29,25 @@ LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0
 _PROCESSORS = {16: "skylake-avx512", 8: "haswell"}
 """LLVM's names of the oldest processors with that many lanes."""
 
-_OPENMP = ctypes.CDLL(torch._C.__file__)
+NEWEST_TORCH = (2, 15)
+"""The last release of PyTorch whose private module `torch._C` the routines may use."""
+
+
+def _knows_torch() -> bool:
+    """Whether `torch._C` has what the routines need. If not, it warns that they are off."""
+    release = tuple(map(int, torch.__version__.split(".")[:2]))
+    needed = "__file__", "_len_torch_dispatch_stack", "_are_functorch_transforms_active"
+    known = release <= NEWEST_TORCH and all(hasattr(torch._C, name) for name in needed)
+    if not known:
+        warnings.warn(
+            f"the native CPU kernels are off under PyTorch {torch.__version__}: networks use its "
+            "own operators, which are slower and round differently.",
+            stacklevel=1,
+        )
+    return known
+
+
+_OPENMP: Any = ctypes.CDLL(torch._C.__file__) if LANES and _knows_torch() else None
 """Has the functions of the OpenMP library that PyTorch uses. Threads of our own would compete with
 its threads, which spin between operators.
 """
@@ -38,7 +57,7 @@ Context = Any
 attributes that they read.
 """
 
-_AVAILABLE = LANES > 0 and hasattr(_OPENMP, BARRIER)
+_AVAILABLE = hasattr(_OPENMP, BARRIER)
 _compiling, _of_thread = Lock(), local()
 _added = 0
 
@@ -61,7 +80,8 @@ def supported(*tensors: Tensor) -> bool:
     not record operators to compile, export or count them.
     """
     if (
-        torch.compiler.is_compiling()
+        not _AVAILABLE
+        or torch.compiler.is_compiling()
         or torch.jit.is_tracing()
         or torch._C._len_torch_dispatch_stack()
     ):
@@ -74,7 +94,7 @@ def supported(*tensors: Tensor) -> bool:
             or not tensor.numel()
         ):
             return False
-    return _AVAILABLE and not torch._C._are_functorch_transforms_active()
+    return not torch._C._are_functorch_transforms_active()
 
 
 def inferring(*tensors: Tensor) -> bool:

@@ -7,7 +7,7 @@ import os
 import re
 import sqlite3
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from http.client import responses
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -28,10 +28,15 @@ os.environ.setdefault("MLFLOW_HTTP_REQUEST_BACKOFF_FACTOR", "1")
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_TIMEOUT", "30")
 os.environ.setdefault("MLFLOW_DISABLE_TELEMETRY", "true")
 os.environ.setdefault("MLFLOW_ENABLE_ARTIFACTS_PROGRESS_BAR", "false")
+# With a server, links would follow a stage's result, which must be its last line.
+os.environ.setdefault("MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT", "true")
 # By default, a client downloads from the server's bucket directly, which it may not reach.
 os.environ.setdefault("MLFLOW_ENABLE_PROXY_MULTIPART_DOWNLOAD", "false")
 # For `vsr ui`: the server would start eight processes for server-side jobs, which vsr never uses.
 os.environ.setdefault("MLFLOW_SERVER_ENABLE_JOB_EXECUTION", "false")
+
+KNOWN_SCHEMA = "3.17.2"
+"""The version of MLflow whose tables `_relocate_artifacts` was tested with."""
 
 _PREFLIGHT_SECONDS = "5"
 _EXPERIMENT_TAGS = {"mlflow.experimentKind": "custom_model_development"}
@@ -107,7 +112,7 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
         create: create the SQLite file if it is missing; call this inside `exclusive`.
 
     Raises:
-        VSRError: the SQLite file is missing and `create` is not set.
+        VSRError: the SQLite file is missing and `create` is not set, or see `_relocate_artifacts`.
     """
     path = sqlite_file(store)
     if path and not create and not path.exists():
@@ -119,12 +124,12 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
 
     for noisy in ("alembic", "mlflow.store.db.utils"):
         logging.getLogger(noisy).setLevel(logging.WARNING)
+    if path and create and not path.exists():
+        _create_database(path)
+    client = MlflowClient(tracking_uri=store, registry_uri=store)
     if path and create:
-        if path.exists():
-            _relocate_artifacts(path)
-        else:
-            _create_database(path)
-    return MlflowClient(tracking_uri=store, registry_uri=store)
+        _relocate_artifacts(client, path)
+    return client
 
 
 def experiment_id(client: MlflowClient, store: str, name: str) -> str:
@@ -177,7 +182,7 @@ def translate_errors(store: str) -> Iterator[None]:
 
     try:
         yield
-    except (MlflowException, RequestException, SQLAlchemyError, OSError) as error:
+    except (MlflowException, RequestException, SQLAlchemyError, sqlite3.Error, OSError) as error:
         reason = redact(" ".join(str(error).split()))
         if status := _HTTP_STATUS.search(reason):
             raise _http_error(store, int(status[status.lastindex or 0])) from error
@@ -230,19 +235,34 @@ def _create_database(path: Path) -> None:
     os.replace(partial, path)
 
 
-def _relocate_artifacts(path: Path) -> None:
-    """Update the artifact locations in the database if the workspace was moved."""
-    # SQLite errors are ignored here, because MLflow reports a damaged file itself.
-    with closing(sqlite3.connect(path, timeout=20)) as database, suppress(sqlite3.Error), database:
-        for name, location in database.execute(
-            "SELECT name, artifact_location FROM experiments"
-        ).fetchall():
-            current = _artifacts(path, name)
-            ending = _artifacts(Path("/mlflow.db"), name).removeprefix("file://")
-            if location == current or not (
-                location.startswith("file:") and location.endswith(ending)
-            ):
-                continue  # up to date, or chosen by someone else
+def _relocate_artifacts(client: MlflowClient, path: Path) -> None:
+    """Update the artifact locations in the database if the workspace was moved.
+
+    MLflow has no API to change them, so this writes to its tables, but only under `KNOWN_SCHEMA`.
+
+    Raises:
+        VSRError: the workspace was moved, and MLflow has another version.
+    """
+    import mlflow
+    from mlflow.entities import ViewType
+
+    moved = {}
+    for experiment in client.search_experiments(ViewType.ALL):
+        location = experiment.artifact_location
+        ending = _artifacts(Path("/mlflow.db"), experiment.name).removeprefix("file://")
+        ours = location.startswith("file:") and location.endswith(ending)
+        if ours and location != (current := _artifacts(path, experiment.name)):
+            moved[location] = current
+    if not moved:
+        return
+    if mlflow.__version__ != KNOWN_SCHEMA:
+        raise VSRError(
+            f"{path} was moved and still names {min(moved)}, which cannot be changed under MLflow "
+            f"{mlflow.__version__}: install mlflow=={KNOWN_SCHEMA}, move the workspace back, or set "
+            "MLFLOW_TRACKING_URI to another store."
+        )
+    with closing(sqlite3.connect(path, timeout=20)) as database, database:
+        for location, current in moved.items():
             for table, column in (
                 ("experiments", "artifact_location"),
                 ("runs", "artifact_uri"),

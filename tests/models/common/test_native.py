@@ -35,6 +35,7 @@ from models.native import (
     phases,
     pointwise,
     recycling,
+    routine,
     sampling,
     weight_gradient,
     winograd,
@@ -566,3 +567,12 @@ def test_shorter_vectors_change_no_bit() -> None:
 def test_a_processor_without_vectors_uses_pytorch() -> None:
     convolved = "native(nn.Conv2d(8, 8, 3, padding=1))(torch.ones(1, 8, 16, 16))"
     assert on_older_processor("default", f"{convolved}.grad_fn.name()") == "ConvolutionBackward0"
+
+
+def test_an_unknown_pytorch_switches_the_routines_off(monkeypatch):
+    assert routine._knows_torch()
+    monkeypatch.setattr(torch, "__version__", "2.99.0+cpu")
+    with pytest.warns(UserWarning, match="off under PyTorch 2.99"):
+        monkeypatch.setattr(routine, "_AVAILABLE", routine._knows_torch())
+    monkeypatch.delattr(torch._C, "_len_torch_dispatch_stack")
+    assert not routine.supported(torch.ones(1))

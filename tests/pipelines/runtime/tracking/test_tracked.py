@@ -19,7 +19,7 @@ from pipelines.clips.images import read_picture
 from pipelines.params import Params
 from pipelines.results import Cell, Cost, Result, Scores, Timing, load
 from pipelines.runtime import tracking
-from pipelines.runtime.tracking import tracked
+from pipelines.runtime.tracking import stage_runs, tracked
 from pipelines.support.digests import sha256
 from pipelines.training import saved_network
 from tests.support import fabricated
@@ -163,14 +163,14 @@ def test_a_run_never_has_too_many_metrics() -> None:
         "split": "test",
         "applicable": True,
     }
-    values = tracked._values(
+    values = stage_runs._values(
         Result(**about, lead_protocol="a", protocols=dict.fromkeys("abcdefghij", scores))
     )
-    costs = tracked._costs(
+    costs = stage_runs.cost_metrics(
         Cost(parameters=1, gmacs=2, gmacs_without_deform=2, lr=(9, 9)),
         Timing(**fabricated.TIMING, lr=(9, 9)),
     )
-    assert len(values) + len(costs) < tracked.MAX_METRICS == 40 and len(costs) == tracked._COSTS
+    assert len(values) + len(costs) < tracked.MAX_METRICS == 40 and len(costs) == stage_runs._COSTS
     assert {
         name if metric.channel != "protocol" else f"a/{name}"
         for name, metric in metrics.METRICS.items()

@@ -373,7 +373,11 @@ def test_artifacts_move_with_the_workspace(
     assert first.exitcode == 0
     old.rename(new)
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{new / 'mlflow.db'}")
+    with monkeypatch.context() as patch, pytest.raises(VSRError, match="old%20place.*MLflow 9.0"):
+        patch.setattr(mlflow, "__version__", "9.0")
+        tracking.preflight()
     tracking.preflight()
+    monkeypatch.setattr(mlflow, "__version__", "9.0")  # only a move needs the known tables
     run, other = start(), start("another")
     (new / "second.txt").write_text("2")
     for each in (run, other):
@@ -480,7 +484,7 @@ def server(tmp_path: Path) -> Iterator[tuple[str, subprocess.Popen]]:
 @pytest.mark.slow
 @pytest.mark.timeout(180)
 def test_a_real_server_that_stops(
-    server: tuple[str, subprocess.Popen], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    server: tuple[str, subprocess.Popen], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys
 ) -> None:
     where, process = server
     monkeypatch.setenv("MLFLOW_TRACKING_URI", where)
@@ -494,6 +498,8 @@ def test_a_real_server_that_stops(
     assert client.get_run(run.id).data.metrics == {"psnr": 31.0}
     assert client.get_run(run.id).info.artifact_uri.startswith("mlflow-artifacts:")
     assert any((tmp_path / "artifacts").rglob("*.png"))
+    run.finish("FINISHED")
+    assert where not in capsys.readouterr().out  # a stage's result stays its last line
     stop(process)
     with pytest.raises(VSRError, match="no MLflow server answers"):
         run.metrics(2, {"psnr": 32.0})

@@ -1,0 +1,246 @@
+"""The MLflow runs of trainings, evaluations and measurements, with their tags and metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pipelines import metrics, results
+from pipelines.clips.images import read_picture
+from pipelines.params import Params
+from pipelines.results import Cost, Result, Timing
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc.lineage import Stage
+from pipelines.support.spreadsheets import as_text
+from pipelines.training.saved_network import Record
+
+if TYPE_CHECKING:  # importing pandas takes a second
+    import pandas as pd
+
+METHODS = "vsr/methods"
+EVALUATIONS = "vsr/evaluations"
+MEASUREMENTS = "vsr/measurements"
+
+MAX_METRICS = 40
+"""A run has fewer metrics than this; more make MLflow's tables and charts slow and unreadable."""
+
+_COSTS = 8
+"""The number of metrics reserved for a method's cost, see `cost_metrics`."""
+
+_SAMPLES = ("lr", "restored", "truth")
+
+
+def training(record: Record, inputs: Mapping[str, str], params: Params) -> tracking.Run:
+    """Find the MLflow run of a training by its run key, or create it.
+
+    Args:
+        record: the network's record, see `saved_network`; its `params` become those of the run.
+        inputs: the DVC hashes of the training data by path.
+        params: params.yaml, for the suites.
+
+    Raises:
+        VSRError: MLflow does not answer, or rejects the run.
+    """
+    return tracking.Run.find_or_create(
+        name=record["name"],
+        run_key=record["run_key"],
+        params=record["params"],
+        tags=_tags(record, corpus=record.get("corpus"), degradation=record.get("degradation"))
+        | {"vsr.suite": suite_tag(params, record["name"])},
+        inputs=[(path, digest, "training") for path, digest in inputs.items()],
+        experiment=METHODS,
+    )
+
+
+def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
+    """The MLflow tags of a finished training: the step whose weights were kept, and a description.
+
+    The step is `iterations` unless the record names another. The description lists the model card's
+    notes.
+    """
+    step = record["kept"]["step"] if "kept" in record else iterations
+    return {
+        "vsr.kept_step": str(step),
+        "mlflow.note.content": "\n".join(f"- {note}" for note in record["notes"]),
+    }
+
+
+def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
+    """Log an evaluation to MLflow: mean scores, frames of the first clip and a per-clip table.
+
+    Calling it again changes nothing.
+
+    Args:
+        stage: the stage that scored the result.
+        result: the result of a method that can restore the pair.
+        folder: folder of the result with its sample frames.
+        params: params.yaml, for the suites.
+
+    Raises:
+        VSRError: MLflow does not answer, or rejects the run.
+    """
+    corpus, degradation = result.corpus, result.degradation
+    tags = {
+        "name": result.method,
+        "method": result.network,
+        "profile": result.profile,
+        "corpus": corpus,
+    }
+    tags |= {"degradation": degradation, "trained_on": result.trained_on}
+    known = {
+        name: str(value)
+        for name, value in {**tags, "seed": result.seed}.items()
+        if value is not None
+    }
+    run = tracking.Run.find_or_create(
+        name=tracking.run_name(result.method, corpus, degradation, params.tests.corpora),
+        run_key=stage.run_key,
+        params=known,
+        tags={
+            **{f"vsr.{name}": value for name, value in known.items()},
+            **tracking.device_tags(device=result.device, scoring_device=result.scoring_device),
+            "vsr.suite": suite_tag(params, result.method, corpus, degradation),
+            "vsr.skipped": "; ".join(
+                f"{name}: {reason}" for name, reason in result.lead.skipped.items()
+            )
+            or "nothing",
+            "vsr.network": str(result.run_key),
+            "mlflow.note.content": "\n".join(f"- {note}" for note in result.notes),
+        },
+        inputs=[(path, digest, "evaluation") for path, digest in stage.inputs.items()],
+        experiment=EVALUATIONS,
+    )
+    run.metrics(0, _values(result))
+    for clip in list(results.samples(folder).values())[:1]:  # the report has the others
+        # Footage may have no ground truth.
+        files = [file for name in _SAMPLES if (file := clip / f"{name}.png").exists()]
+        run.images(0, {f"{corpus}/{clip.name}/{file.stem}": read_picture(file) for file in files})
+    table = stage.work / "clips.csv"
+    _clips(result).to_csv(table, index=False)
+    run.artifact(table)
+    run.finish("FINISHED")
+
+
+def measurement(
+    stage: Stage, record: Record, corpus: str, cost: Cost | None, timing: Timing, params: Params
+) -> None:
+    """Log a method's size, speed and memory to MLflow. Repeating the same values changes nothing.
+
+    Args:
+        stage: the stage that measured it.
+        record: the network's record.
+        corpus: the corpus whose frame size was used.
+        cost, timing: the results.
+        params: params.yaml.
+
+    Raises:
+        VSRError: MLflow does not answer, or rejects the run.
+    """
+    tags = _tags(record, corpus=corpus, degradation=None)
+    conditions = timing.model_dump(
+        include={"device", "hardware", "threads", "precision", "window", "frames", "fps"}
+    )
+    run = tracking.Run.find_or_create(
+        name=tracking.run_name(record["name"], corpus, None, params.tests.corpora),
+        run_key=stage.run_key,
+        params={name.removeprefix("vsr."): value for name, value in tags.items()}
+        | {"lr": f"{timing.lr[1]}x{timing.lr[0]}", **conditions},
+        tags=tags | tracking.device_tags(device=timing.device),
+        inputs=[(path, digest, "measurement") for path, digest in stage.inputs.items()],
+        experiment=MEASUREMENTS,
+    )
+    run.update(cost_metrics(cost, timing))
+    run.finish("FINISHED")
+
+
+def metric_name(protocol: str, name: str) -> str:
+    """A metric's name in MLflow: `protocol/name` if it depends on the protocol, else `name`."""
+    return f"{protocol}/{name}" if metrics.get(name).channel == "protocol" else name
+
+
+def _tags(record: Record, *, corpus: str | None, degradation: str | None) -> dict[str, str]:
+    """The `vsr.*` tags for finding and grouping a network's runs, omitting those that are None."""
+    tags = {
+        "name": record["name"],
+        "method": record["method"],
+        "profile": record["params"].get("profile"),
+        "corpus": corpus,
+        "degradation": degradation,
+        "trained_on": record.get("trained_on"),
+        "seed": record["params"].get("training.seed"),
+    }
+    return {f"vsr.{key}": str(value) for key, value in tags.items() if value is not None}
+
+
+def suite_tag(
+    params: Params, name: str, corpus: str | None = None, degradation: str | None = None
+) -> str:
+    """The `vsr.suite` tag: the suites with this method and, if given, corpus and degradation.
+
+    The value is like `|a|b|`, so that a search matches whole names, or `none`.
+    """
+    names = [
+        key
+        for key, suite in params.suites.items()
+        if name in suite.methods
+        and (corpus is None or corpus in suite.corpora)
+        and (degradation is None or degradation in suite.degradations)
+    ]
+    return f"|{'|'.join(names)}|" if names else "none"
+
+
+def _values(result: Result) -> dict[str, float]:
+    """The mean scores to log, keyed by MLflow metric name.
+
+    The lead protocol is always included. Another protocol is included only if all its scores, plus
+    the cost metrics, stay below `MAX_METRICS`.
+    """
+    lead = result.lead_protocol
+    # MLflow shows metrics in the order of logging.
+    values: dict[str, float] = {}
+    for protocol, means in sorted(result.protocols.items(), key=lambda item: item[0] != lead):
+        added = {metric_name(protocol, name): float(value) for name, value in means.metrics.items()}
+        added[f"{protocol}/lossless_frames"] = float(means.lossless)
+        if protocol == lead or len(values | added) + _COSTS < MAX_METRICS:
+            values |= added
+    return values
+
+
+def cost_metrics(cost: Cost | None, timing: Timing) -> dict[str, float]:
+    """A method's `cost/*` metrics. The names of machine-dependent ones start with the device."""
+    timed = timing.model_dump(
+        include={
+            "seconds_per_frame",
+            "seconds_p95",
+            "seconds_p99",
+            "throughput",
+            "delay",
+            "peak_memory",
+        }
+    )
+    return {
+        **({"cost/parameters": float(cost.parameters), "cost/gmacs": cost.gmacs} if cost else {}),
+        **{
+            f"cost/{timing.device}_{name}": float(value)
+            for name, value in timed.items()
+            if value is not None
+        },
+    }
+
+
+def _clips(result: Result) -> pd.DataFrame:
+    """A table of a result's scores, with one row per clip and protocol."""
+    import pandas as pd
+
+    return pd.DataFrame(
+        {
+            "clip": as_text(clip),
+            "protocol": protocol,
+            **clip_scores.metrics,
+            "frames": clip_scores.frames,
+            "lossless": clip_scores.lossless,
+        }
+        for protocol, means in result.protocols.items()
+        for clip, clip_scores in means.clips.items()
+    )

@@ -14,7 +14,7 @@ import importlib.util
 import json
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
@@ -24,12 +24,13 @@ import safetensors.torch
 import torch
 from torch import Tensor
 
-from models.common import formats, inert
+from models.common import foreign, formats, inert
 from models.common.frozen import Source
 from models.common.registry import (
     Network,
     Options,
     create,
+    exists,
     names,
     network_class,
     unknown_name,
@@ -123,11 +124,28 @@ def save(network: Network, path: Path | str) -> None:
     """
     path = Path(path)
     path.parent.mkdir(parents=True, exist_ok=True)
-    state = {key: value.detach().cpu().contiguous() for key, value in network.state_dict().items()}
+    state = separate(network.state_dict())
     partial = path.with_name(f".{path.name}.partial")
     # `save_file` would create a file that only its owner can read.
     partial.write_bytes(safetensors.torch.save(state, metadata={METADATA: identify(network)}))
     os.replace(partial, path)
+
+
+def separate(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return tensors as safetensors takes them: on the CPU, contiguous, and with tied ones copied.
+
+    Raises:
+        ValueError: a value is no tensor.
+    """
+    tensors, storages = {}, set()
+    for key, value in state.items():
+        if not isinstance(value, Tensor):
+            raise ValueError(f"{key!r} is a {type(value).__name__}, but only tensors can be saved.")
+        tensor = value.detach().cpu().contiguous()
+        storage = tensor.untyped_storage().data_ptr()
+        tensors[key] = tensor.clone() if storage in storages else tensor
+        storages.add(storage)
+    return tensors
 
 
 def identify(network: Network) -> str:
@@ -136,9 +154,9 @@ def identify(network: Network) -> str:
     """
     sources = {name: asdict(source) for name, source in network.frozen_sources.items()}
     version = {"version": VERSION, "frozen": sources} if sources else {"version": 2}
-    return json.dumps(
-        {"network": network.name, "options": network.options, **version}, sort_keys=True
-    )
+    added = network.added_options.items()
+    options = dict(item for item in network.options.items() if item not in added)
+    return json.dumps({"network": network.name, "options": options, **version}, sort_keys=True)
 
 
 def trained_weights(state: Mapping[str, Any]) -> dict[str, Tensor]:
@@ -151,7 +169,9 @@ def trained_weights(state: Mapping[str, Any]) -> dict[str, Tensor]:
     return first["network"] if first["average"] is None else first["average"]
 
 
-def load(path: Path | str, expect: str | None = None) -> Network:
+def load(
+    path: Path | str, expect: str | None = None, variants: Iterable[Options] = ({},)
+) -> Network:
     """Load a checkpoint and create its network, on the CPU and in evaluation mode.
 
     Args:
@@ -159,13 +179,15 @@ def load(path: Path | str, expect: str | None = None) -> Network:
             BasicSR or mmagic, or one with the same parameter names, anywhere in a training state or
             as a pickled module; or a single-image network that spandrel supports.
         expect: the required network, or None for any.
+        variants: options of `expect`, to try on a file that does not tell its own. The network
+            must then have exactly the file's tensors. By default, its defaults are tried.
 
     Raises:
         ValueError: the file is missing, damaged or of a newer format, or it belongs to another
             network than `expect` or to an unknown one.
     """
     path = Path(path)
-    if expect is not None and expect not in names():
+    if expect is not None and not exists(expect):
         raise ValueError(unknown_name("network", expect, names()))
     content, metadata = formats.read(path)
     if isinstance(content, Mapping) and {"learners", "step", "frozen"} <= content.keys():
@@ -177,6 +199,8 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     identity: Identity | None
     if METADATA in metadata:
         state, identity = _tensors(content), _identity(json.loads(metadata[METADATA]), path)
+    elif expect and (matched := _match(path, content, expect, variants)):
+        state, identity = matched
     else:
         state, identity = _search(path, content, expect)
         if isinstance(state, _Named):
@@ -184,9 +208,17 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     if identity is None or (expect is not None and identity[0] != expect):
         raise ValueError(_mismatch(path, state, identity and identity[0], expect))
     name, options = identity
+    if not exists(name):
+        raise ValueError(
+            f"{path} was saved by another version of this project, or in a workspace that defines "
+            f"the network {name!r}: run the command there, or set VSR_NETWORKS to its networks/."
+        )
+    is_ours = _is_ours(name)
     try:
         network = create(name, **options)
     except ValueError as error:
+        if not is_ours:
+            raise ValueError(f"{path}: {error}") from error
         raise ValueError(f"{path} was saved by another version of this project: {error}") from error
     try:
         state = dict(network.build(state))
@@ -243,6 +275,45 @@ def _like_shipped(state: Mapping[str, Tensor], name: str) -> Options | None:
     return None
 
 
+def _is_ours(name: str) -> bool:
+    return name in names() and foreign.is_ours(network_class(name))
+
+
+def _match(
+    path: Path, content: object, name: str, variants: Iterable[Options]
+) -> tuple[dict[str, Tensor], Identity] | None:
+    """The parameters in a file that have the names and shapes of a variant of the network `name`.
+
+    Returns None if there are none, or if the network recognises the file, and so knows its options.
+
+    Raises:
+        ValueError: several variants fit, and the defaults are not among them.
+    """
+    network_class(name)  # raises if its file cannot be imported
+    states = [state for _, state in _unwrap(content, (), set(), dict)]
+    if name == FALLBACK or any(
+        isinstance(state, _Named) or _recognise(_rename(state), [name]) for state in states
+    ):
+        return None
+    fitting = {}
+    for options in variants:
+        # The defaults may be incomplete, and another profile a draft.
+        with suppress(ValueError), torch.device("meta"):
+            network = create(name, **options)
+            for state in states:
+                if not _difference(network.state_dict(), network.build(state)):
+                    fitting[identify(network)] = state, (name, options)
+                    break
+        if fitting and not options:
+            break
+    if len(fitting) > 1:
+        raise ValueError(
+            f"{path} fits several profiles of {name}: make it a baseline with the right one, and "
+            "use that baseline's model.safetensors."
+        )
+    return next(iter(fitting.values()), None)
+
+
 def _search(
     path: Path, content: object, expect: str | None
 ) -> tuple[dict[str, Tensor], Identity | None]:
@@ -253,7 +324,7 @@ def _search(
         ValueError: the file has no parameters, or those of several networks with no hint which is
             meant.
     """
-    candidates = list(_unwrap(content, (), set()))
+    candidates = list(_unwrap(content, (), set(), _rename))
     if not candidates:
         state_only = isinstance(content, Mapping) and any(
             "optimizer" in str(key) for key in content
@@ -317,10 +388,13 @@ def _tensors(content: object) -> dict[str, Tensor]:
 
 
 def _unwrap(
-    content: object, keys: tuple[str, ...], seen: set[int]
+    content: object,
+    keys: tuple[str, ...],
+    seen: set[int],
+    rename: Callable[[Mapping[str, Tensor]], dict[str, Tensor]],
 ) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
-    """Yield the candidates for the parameters with the keys that lead to them, renamed to the names
-    of this project: the content itself, what it holds under `WRAPPERS`, and then under other keys.
+    """Yield the candidates for the parameters with the keys that lead to them, passed through
+    `rename`: the content itself, what it holds under `WRAPPERS`, and then under other keys.
     `seen` are the containers that were searched.
     """
     if (
@@ -340,7 +414,7 @@ def _unwrap(
     )
     state = _tensors(content)
     if state:
-        yield keys, _rename(state)
+        yield keys, rename(state)
     prefixed: dict[str, dict[str, Tensor]] = {}
     for key, value in state.items():
         prefix, dot, rest = key.partition(".")
@@ -357,7 +431,7 @@ def _unwrap(
         nested, key=lambda key: WRAPPERS.index(key) if key in WRAPPERS else len(WRAPPERS)
     ):
         # The parts by prefix are new objects, whose identities may be used again.
-        yield from _unwrap(nested[key], (*keys, key), set() if key in prefixed else seen)
+        yield from _unwrap(nested[key], (*keys, key), set() if key in prefixed else seen, rename)
 
 
 def _describe(content: object) -> str:
@@ -402,7 +476,11 @@ def _recognise(
 ) -> tuple[str, Options] | None:
     """The first network whose pretrained weights match, with its options."""
     for name in candidates:
-        options = network_class(name).options_of(state)
+        try:
+            network_type = network_class(name)
+        except ValueError:  # a draft in networks/ stops only those who name it
+            continue
+        options = network_type.options_of(state)
         if options is None:
             options = _like_shipped(state, name)
         if options is not None:
@@ -428,11 +506,12 @@ def _mismatch(
     like = found or _family(state)
     nearest = _nearest(state, like)
     reference = expect or next(iter(nearest), None)
-    difference = (
-        _difference(_shapes(reference), state)
-        if reference
-        else f"holds {len(state)} tensors, {_first_tensors(state)}"
-    )
+    if expect and not _is_ours(expect):
+        network = create(expect)
+        difference = _difference(network.state_dict(), network.build(state))
+    else:
+        difference = _difference(_shapes(reference), state) if reference else ""
+    difference = difference or f"holds {len(state)} tensors, {_first_tensors(state)}"
     likeness = (
         f"looks like a checkpoint of {like}"
         if like

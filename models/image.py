@@ -13,25 +13,29 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from models.backbones.framewise import FramewiseNetwork
-from models.common.registry import Options, register
+from models.backbones.adapter import PREFIX, ImageAdapter
+from models.common.registry import Options, pad_frames, register
 
 INSTALL = "networks of single images need spandrel, which is not installed: `pip install spandrel`."
 
-PARAMETER_PREFIX = "network."
+PARAMETER_PREFIX = PREFIX
 """Prefix of the parameter names in files saved by this project."""
 
 PURPOSES = ("SR", "Restoration")
 
+CONVOLUTIONAL = ("Compact", "ESRGAN", "RCAN", "RealCUGAN", "SPAN", "SwiftSRGAN")
+"""The architectures that are tested with channels-last tensors and native kernels."""
+
 
 @register("image")
-class Image(FramewiseNetwork):
+class Image(ImageAdapter):
     """Any architecture known to spandrel that restores RGB images: Real-ESRGAN, SwinIR, HAT, DAT,
     SPAN and others. Frames are restored independently. A network for grey images restores red,
     green and blue one by one.
 
     `build` creates the layers and sets the scale. Frames are padded by reflection to sizes that the
-    architecture accepts, and cropped afterwards. The output is clamped to [0, 1].
+    architecture accepts, and cropped afterwards. The output is clamped to [0, 1], except in
+    training.
     """
 
     needs_weights = True
@@ -67,6 +71,7 @@ class Image(FramewiseNetwork):
                 "give a network that restores RGB or grey images."
             )
         self.descriptor, self.network, self.scale = model, model.model, model.scale
+        self.allows_shortcuts = model.architecture.id in CONVOLUTIONAL
         return self.state_dict()
 
     def restore(self, frames: Tensor) -> Tensor:
@@ -74,11 +79,19 @@ class Image(FramewiseNetwork):
             raise ValueError(
                 "the network 'image' is defined by its checkpoint: give one as its weights."
             )
-        # Unwrapped from spandrel's inference mode, under which the operations of some architectures
-        # cannot be counted.
-        call = inspect.unwrap(type(self.descriptor).__call__)
         images = frames.unflatten(1, (-1, self.descriptor.input_channels)).flatten(0, 1)
-        restored = torch.cat([call(self.descriptor, image[None]) for image in images])
+        images = images.contiguous().clone()  # some normalise their input in place
+        if self.network.training:
+            height, width = images.shape[-2:]
+            right, below = self.descriptor.size_requirements.get_padding(width, height)
+            # spandrel's public call clamps, and sets evaluation mode.
+            restored = self.descriptor._call_fn(self.network, pad_frames(images, below, right))
+            restored = restored[..., : self.scale * height, : self.scale * width]
+        else:
+            # Unwrapped from spandrel's inference mode, under which the operations of some
+            # architectures cannot be counted.
+            call = inspect.unwrap(type(self.descriptor).__call__)
+            restored = torch.cat([call(self.descriptor, image[None]) for image in images])
         return restored.reshape(len(frames), 3, *restored.shape[-2:])
 
     @staticmethod

@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import copy
+import importlib
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar, cast
 
 import torch
 from torch import nn
 
 import models
 from models import Network
-from models.common import frozen
-from pipelines.support import files
+from models.common import foreign, frozen, registry
+from models.common.registry import Options
+from pipelines.support import files, settings, user_code
 from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from pipelines.params import Profile
+
+Module = TypeVar("Module", bound=nn.Module)
 
 
 def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
@@ -22,7 +32,50 @@ def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
     return pretrained.locate(part, source, whole)
 
 
+def _profiles(name: str) -> tuple[Path, list[Profile]]:
+    """Return the workspace, and the profiles that its recipes have for a method."""
+    from pipelines import params
+    from pipelines.params import inheritance
+
+    recipes = params.FILES["methods"]
+    own = settings.NETWORKS.get()
+    root = Path(own).absolute().parent if own else params.find().parent
+    if files.is_remote() or not (root / recipes).is_file():
+        root = params.ROOT
+    return root, inheritance.networks_of(files.local(root / recipes), name)
+
+
+def _declared(name: str) -> Callable[[Options], Network] | None:
+    root, profiles = _profiles(name)
+    return partial(_adapted, name, root, profiles[0]) if profiles and profiles[0].network else None
+
+
+def _adapted(name: str, root: Path, profile: Profile, options: Options) -> Network:
+    """Create the class that a profile names. `options` replace its `arguments`."""
+    from models.backbones.adapter import adapt
+
+    assert profile.network is not None
+    for option in options.keys() - profile.arguments.keys():
+        raise ValueError(registry.unknown_name(f"option of {name}", option, profile.arguments))
+    place, attribute = user_code.split(profile.network.class_)
+    with user_code.importable(place, root) as module_name:
+        with foreign.explained(f"{place} cannot be imported", "install or correct that"):
+            module = importlib.import_module(module_name)
+        if not callable(constructor := getattr(module, attribute, None)):
+            classes = [key for key, value in vars(module).items() if isinstance(value, type)]
+            raise ValueError(registry.unknown_name(f"class of {place}", attribute, classes))
+        return adapt(name, constructor, profile.arguments | options)
+
+
+def _variants(name: str) -> Iterator[Options]:
+    """Yield the default options of a network, then those of its profiles."""
+    if name in registry.names():
+        yield {}
+    yield from (profile.arguments for profile in _profiles(name)[1])
+
+
 frozen.locate_with(_locate)
+registry.declare_with(_declared)
 
 
 def create(name: str, **options: object) -> Network:
@@ -51,8 +104,12 @@ def restorer(network: Network) -> Network:
     return network
 
 
-def load(path: Path, expect: str | None = None) -> Network:
+def load(
+    path: Path, expect: str | None = None, variants: Iterable[Options] | None = None
+) -> Network:
     """Load a network from a checkpoint, like `models.load`, but raising `VSRError`.
+
+    By default, the `variants` include the workspace's profiles of `expect`.
 
     Raises:
         VSRError: the file is missing, damaged, or not a checkpoint of `expect` or of any known
@@ -60,7 +117,7 @@ def load(path: Path, expect: str | None = None) -> Network:
     """
     here = files.local(path)
     try:
-        return models.load(here, expect)
+        return models.load(here, expect, variants or (_variants(expect) if expect else ()))
     except ValueError as error:
         raise VSRError(str(error).replace(str(here), str(path))) from error
 
@@ -72,13 +129,13 @@ def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
         VSRError: as for `create` and `load`, or the checkpoint differs in an option that is not
             `adjustable`.
     """
-    wanted, network = create(name, **options), load(path, expect=name)
+    wanted, network = create(name, **options), load(path, name, [dict(options)])
     differing = {
-        option for option, value in wanted.options.items() if network.options[option] != value
+        option for option, value in wanted.options.items() if network.options.get(option) != value
     }
     if other := sorted(differing.difference(wanted.adjustable)):
         has, asked = (
-            " and ".join(f"{option} {each.options[option]!r}" for option in other)
+            " and ".join(f"{option} {each.options.get(option)!r}" for option in other)
             for each in (network, wanted)
         )
         raise VSRError(
@@ -91,6 +148,29 @@ def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
             wanted.frozen[part].source = handle.source
         return wanted.eval()
     return network
+
+
+def duplicate(network: Module) -> Module:
+    """Return an independent copy of a network, on the same device.
+
+    A foreign network is created anew and given the weights. `copy.deepcopy` fails on normalised
+    weights and locks, and leaves lambdas and hooks bound to the original's layers.
+    """
+    if not (
+        isinstance(network, Network)
+        and hasattr(network, "options")
+        and registry.is_foreign(network)
+    ):
+        return copy.deepcopy(network)
+    with torch.random.fork_rng(devices=[]):
+        twin = create(network.name, **network.options)
+        if network.state_dict() and not twin.state_dict():
+            twin.build(network.state_dict())
+    twin.load_state_dict(network.state_dict())
+    twin.attach(network.frozen)
+    twin.train(network.training)
+    twin.to(next((parameter.device for parameter in network.parameters()), None))
+    return cast(Module, twin)
 
 
 def set_layout(network: nn.Module, layout: torch.memory_format) -> None:

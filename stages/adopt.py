@@ -20,11 +20,11 @@ def run(arguments: Namespace) -> None:
     origin: dict[str, str | None] = {"weights": None}
     if baseline.weights:
         path = weights.checkpoint(baseline.weights, baseline.sha256)
-        network = networks.load_as(path, baseline.method, profile.options)
+        network = networks.load_as(path, baseline.method, profile.arguments)
         note = weights.describe(baseline.weights, path)
         origin = {**weights.record(baseline.weights, path)}
     else:
-        network = networks.create(baseline.method, **profile.options)
+        network = networks.create(baseline.method, **profile.arguments)
         if network.needs_weights:
             raise VSRError(
                 f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it "

@@ -14,6 +14,7 @@ from pipelines.runtime.ray import devices_used, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.tracking import tracked
+from pipelines.support.notes import show
 from pipelines.training import saved_network
 from pipelines.training.loop import Task
 from pipelines.training.optimisation.selection import describe
@@ -30,8 +31,12 @@ def train(
     network: Network,
     record: saved_network.Record,
     out: Path,
+    headline: Callable[[int], str] | None = None,
 ) -> None:
     """Train a network, or resume its training, and write it to `out`.
+
+    Args:
+        headline: gives the first note of the record, for the number of steps that were taken.
 
     Raises:
         VSRError: the recipe does not fit the clips, MLflow does not answer before or after the
@@ -46,19 +51,23 @@ def train(
     task_notes = getattr(task, "notes", [])
     long = long_clip.LongClip.of(task)
     del task  # its networks would occupy memory throughout the training
-    for note in task_notes:
-        print(f"warning: {note}." if note.startswith("left out") else f"{note}.", flush=True)
+    show(task_notes)
     tracking.preflight()
     recorded_params = {
         key: value
         for key, value in record["params"].items()
         if key != f"training.{lineage.VALIDATE_EVERY}"
     }
+    later_notes = [*record["notes"], *task_notes]
+
+    def all_notes(steps: int, ending: list[str]) -> list[str]:
+        return [*([headline(steps)] if headline else []), *ending, *later_notes]
+
     record = {
         **record,
         "run_key": stage.run_key,
         "params": recorded_params,
-        "notes": [*record["notes"], *task_notes],
+        "notes": all_notes(schedule.iterations, []),
     }
     with connect():
         run = tracked.training(record, stage.inputs, loaded)
@@ -77,17 +86,13 @@ def train(
                 else []
             )
             if notes:
-                first_note = record["notes"][0].replace(
-                    f" {schedule.iterations} steps", f" {outcome['steps']} steps"
-                )
-                record |= {"kept": outcome, "notes": [first_note, *notes, *record["notes"][1:]]}
+                record |= {"kept": outcome, "notes": all_notes(outcome["steps"], notes)}
             outbox = Outbox(run, stage.work / trainer.UNSENT)
             if long is not None:
                 loss = long.loss(network)
                 outbox.curves({state["step"]: {"validation/long_clip_loss": loss}})
-                for note in long_clip.describe(loss):
-                    print(f"warning: {note}.", flush=True)
-                    record["notes"].append(note)
+                show(diverging := long_clip.describe(loss))
+                record["notes"] += diverging
             record = saved_network.write(
                 out, network, {**record, "device": devices_used.of(stage.work)}
             )

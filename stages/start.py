@@ -44,13 +44,17 @@ def run(arguments: Namespace) -> None:
     out = data("trained", name)
     if start.training and start.network != PIPELINE:
         network = networks.create(start.network, **start.options)
-        trained = f"trained here for {start.training.iterations} steps"
-        if network.name == AUTOENCODER:
-            note = f"autoencoder {trained} on the frames of {start.corpus}"
-        else:
-            note = f"flow network {trained} on the exact flow of {start.corpus}"
-        record |= {"corpus": start.corpus, "trained_on": start.corpus, "notes": [note]}
-        train(stage, loaded, task_builder(start), start.training, network, record, out)
+        part, source = (
+            ("autoencoder", "frames")
+            if network.name == AUTOENCODER
+            else ("flow network", "exact flow")
+        )
+
+        def headline(steps: int) -> str:
+            return f"{part} trained here for {steps} steps on the {source} of {start.corpus}"
+
+        record |= {"corpus": start.corpus, "trained_on": start.corpus, "notes": []}
+        train(stage, loaded, task_builder(start), start.training, network, record, out, headline)
     elif start.network == PIPELINE:
         network = networks.create(PIPELINE, **start.options)
         sources = pretrained.of_start(start)

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import json
 from argparse import Namespace
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterator
 from functools import partial
 from pathlib import Path
 from typing import cast
 
 from models import Network
+from models.common.registry import is_foreign
 from models.diffusion.prompted import Prompted
 from pipelines import networks, params
+from pipelines.clips.store import MANIFEST, Store
+from pipelines.evaluation.leaks import Leaks
 from pipelines.params import Experiment, Profile, Training
 from pipelines.params.methods import published_profile
 from pipelines.params.references import IN_STEP, NO_PRIOR
@@ -19,8 +22,11 @@ from pipelines.restoring.prompts import tell
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.tracking.priors import learnt_with
 from pipelines.support.errors import VSRError
+from pipelines.support.notes import show
 from pipelines.training import objective, saved_network
-from pipelines.training.preflight import check_discriminator
+from pipelines.training.batches.clip_sets import Cuts
+from pipelines.training.batches.shots import cuts_to_avoid
+from pipelines.training.preflight import check_discriminator, rehearsal
 from pipelines.training.restoration import Restoration
 from pipelines.training.tasks import restoration_task
 from pipelines.training.warm_start import begin_with
@@ -38,21 +44,28 @@ def run(arguments: Namespace) -> None:
     experiment = params.entry("experiment", loaded.experiments, name)
     profile = loaded.methods[experiment.method][experiment.profile]
     training = experiment.training(profile)
-    network = networks.create(experiment.method, **profile.options)
+    network = networks.create(experiment.method, **profile.arguments)
     if training is None:
         return _adopt_start(stage, name, experiment, profile, network)
     check_discriminator(network, training)
     frozen = objective.backbones(training.losses)  # fails here if their weights are missing
     start = data("trained", experiment.start)
-    build, data_fields = task_builder(loaded, experiment, profile, training, start)
+    cuts, cut_notes = cuts_to_avoid(loaded, experiment.corpus, training, data("hr"))
+    show(cut_notes)
+    # The report also searches the other test corpora, which may not be ingested yet.
+    show(Leaks(loaded, data("hr")).between(experiment.corpus, experiment.corpus))
+    build, data_fields = task_builder(loaded, experiment, profile, training, start, cuts)
     guide = data("guides", name, experiment.corpus, f"{experiment.degradation}.json")
     if isinstance(network, Prompted) and (prompt := json.loads(guide.read_text()).get("prompt")):
         build = partial(prompted, build, prompt)
         data_fields = {**data_fields, "prompt": prompt}
-    notes = [f"trained for {training.iterations} steps on {data_fields['trained_on']}"]
     initialisation = begin_with(network, start)
-    notes += [initialisation.note] if initialisation.note else []
-    notes += [
+    if is_foreign(network) and not network.frozen:
+        shapes = _test_shapes(loaded, experiment, network.scale)
+        rehearsal.check_shapes(networks.duplicate(network), training, shapes)
+    notes = [
+        *filter(None, [initialisation.note]),
+        *cut_notes,
         *adaptation_note(profile),
         *profile_note(loaded.methods[experiment.method], experiment),
     ]
@@ -73,8 +86,24 @@ def run(arguments: Namespace) -> None:
             {**choices, **described(profile), "training": training.model_dump()}
         ),
     }
-    train(stage, loaded, build, training, network, record, data("trained", name))
+
+    def headline(steps: int) -> str:
+        return f"trained for {steps} steps on {data_fields['trained_on']}"
+
+    train(stage, loaded, build, training, network, record, data("trained", name), headline)
     end(stage)
+
+
+def _test_shapes(
+    loaded: params.Params, experiment: Experiment, scale: float
+) -> Iterator[rehearsal.Shape]:
+    """Yield the shapes of the LR clips to validate and test on, as far as they are ingested."""
+    tested = [(corpus, test.split) for corpus, test in loaded.tests.corpora.items()]
+    for corpus, split in (experiment.corpus, "validation"), *tested:
+        if data("hr", corpus, MANIFEST).is_file():
+            for clip in Store(data("hr", corpus)).clips.values():
+                if (hr := clip.attributes).split == split:
+                    yield clip.frames, int(hr.height / scale), int(hr.width / scale)
 
 
 def prompted(build: Callable[[], Restoration], prompt: str) -> Restoration:
@@ -162,7 +191,12 @@ def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
 
 
 def task_builder(
-    loaded: params.Params, experiment: Experiment, profile: Profile, training: Training, start: Path
+    loaded: params.Params,
+    experiment: Experiment,
+    profile: Profile,
+    training: Training,
+    start: Path,
+    cuts: Cuts | None = None,
 ) -> tuple[Callable[[], Restoration], saved_network.Record]:
     """Return a function that builds the training task, and record fields on the training data.
 
@@ -172,14 +206,15 @@ def task_builder(
         loaded: params.yaml.
         experiment, profile, training: what to train, from params.yaml.
         start: folder of the initial checkpoint.
+        cuts: the scene cuts that no sample may span.
     """
     method = experiment.method
-    options = profile.options
+    options = profile.arguments
     hr = data("hr", experiment.corpus)
     if experiment.degradation == IN_STEP:
         scales = training.scales
         degradation = f"any scale ({scales.low:g} to {scales.high:g})" if scales else IN_STEP
-        build = partial(restoration_task, method, options, training, hr, None, start)
+        build = partial(restoration_task, method, options, training, hr, None, start, cuts=cuts)
         return build, {"trained_on": f"{experiment.corpus}/{degradation}"}
     lr = data("lr", experiment.corpus, experiment.degradation)
     data_fields: saved_network.Record = {
@@ -191,7 +226,9 @@ def task_builder(
         store = prior_store(experiment.prior, f"lr/{experiment.corpus}/{experiment.degradation}")
         priors = {name: store for name in networks.create(method, **options).priors}
         data_fields["prior"] = learnt_with(experiment.prior, store, loaded)
-    return partial(restoration_task, method, options, training, hr, lr, start, priors), data_fields
+    return partial(
+        restoration_task, method, options, training, hr, lr, start, priors, cuts
+    ), data_fields
 
 
 if __name__ == "__main__":

@@ -2,11 +2,12 @@
 requested.
 
 The files in the folder that `VSR_NETWORKS` names count as files of `models/`: they are the user's
-own networks.
+own networks. Classes that recipes name are created by the function given to `declare_with`.
 """
 
 from __future__ import annotations
 
+import copy
 import difflib
 import functools
 import importlib
@@ -15,14 +16,18 @@ import json
 import os
 import re
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import asdict
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
+import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
+from models.common import foreign
 from models.common.frozen import Frozen, Source
 from models.common.weights import Published
 
@@ -66,6 +71,13 @@ class Network(nn.Module):
         pass_overlap: frames that a pass over footage drops at each inner edge; None for the default.
         on_frame: if set, a recurrent network calls it with the number of frames that its current
             pass has made.
+        added_options: options that are newer than the network, with their defaults. Its files omit
+            them at these values, so that an unchanged training keeps its bytes.
+        pad_to: the number that the sides of its input must be multiples of. `create` makes the
+            network pad other frames, and crop its output.
+        allows_shortcuts: whether it works with channels-last tensors, native kernels and inference
+            mode; None to decide by `takes_shortcuts`.
+        wraps_foreign: whether its layers are defined outside this package, although its class is not.
     """
 
     name: str
@@ -88,6 +100,15 @@ class Network(nn.Module):
     frozen: Mapping[str, Frozen] = MappingProxyType({})
     pass_overlap: int | None = None
     on_frame: Callable[[int], None] | None = None
+    added_options: Mapping[str, object] = MappingProxyType({})
+    pad_to: int = 1
+    allows_shortcuts: bool | None = None
+    wraps_foreign: bool = False
+
+    def eval(self) -> Self:
+        """Set evaluation mode and return the network, even if an override of `train` does not."""
+        self.train(False)
+        return self
 
     def _save_to_state_dict(self, destination: Any, prefix: str, keep_vars: bool) -> None:
         """Also note the name and options in PyTorch's metadata, which `checkpoints.load` reads."""
@@ -179,6 +200,50 @@ class Network(nn.Module):
         return None
 
 
+def is_foreign(network: nn.Module) -> bool:
+    """Whether a network, or one inside it, was written outside this package.
+
+    Only what holds for every `nn.Module` may be assumed of it.
+    """
+    return any(
+        isinstance(part, Network) and (part.wraps_foreign or not foreign.is_ours(type(part)))
+        for part in network.modules()
+    )
+
+
+def takes_shortcuts(network: nn.Module) -> bool:
+    """Whether channels-last tensors, native kernels and inference mode are safe for a network.
+
+    They are for our own networks, for those that say so, and if `foreign.ignores_layout`.
+    """
+    declared = {part.allows_shortcuts for part in network.modules() if isinstance(part, Network)}
+    if declared - {None}:
+        return False not in declared
+    return not is_foreign(network) or all(
+        map(foreign.ignores_layout, {type(part) for part in network.modules()})
+    )
+
+
+Declared = Callable[[str], Callable[[Options], Network] | None]
+"""Gives the function that creates a network from its options, if recipes name a class for it."""
+
+_declared: list[Declared] = []
+
+
+def declare_with(lookup: Declared) -> None:
+    """Set where to look up the networks that no file registers."""
+    _declared[:] = [lookup]
+
+
+def _declaration(name: str) -> Callable[[Options], Network] | None:
+    return _declared[0](name) if _declared and name not in names() else None
+
+
+def exists(name: str) -> bool:
+    """Whether a file registers a network of this name, or recipes name a class for it."""
+    return name in names() or _declaration(name) is not None
+
+
 _IMPORTED: dict[str, type[Network]] = {}
 
 NetworkClass = TypeVar("NetworkClass", bound=type[Network])
@@ -186,12 +251,16 @@ NetworkClass = TypeVar("NetworkClass", bound=type[Network])
 
 def register(name: str) -> Callable[[NetworkClass], NetworkClass]:
     """Class decorator that makes a network available to `create`. `name` must be the name of its
-    file.
+    file. A plain `nn.Module` gets the defaults of `Network`.
     """
 
     def add(network: NetworkClass) -> NetworkClass:
         network.name = name
-        _IMPORTED[name] = network
+        _IMPORTED[name] = (
+            network
+            if issubclass(network, Network)
+            else type(network.__name__, (network, Network), {"__module__": network.__module__})
+        )
         return network
 
     return add
@@ -229,12 +298,14 @@ def names() -> list[str]:
 
 
 def network_class(name: str) -> type[Network]:
-    """The class of a network.
+    """The class of a network; `Network` itself for one that recipes declare.
 
     Raises:
-        ValueError: no network has this name.
+        ValueError: no network has this name, or a user's file cannot be imported.
     """
     if name not in _IMPORTED:
+        if _declaration(name):
+            return Network
         folder = next((folder for folder in _folders() if (folder / f"{name}.py").is_file()), None)
         if folder is None:
             raise ValueError(unknown_name("network", name, names()))
@@ -243,7 +314,8 @@ def network_class(name: str) -> type[Network]:
                 f'{folder.name}/{name}.py registers no network of this name: write @register("{name}") above its class.'
             )
         sys.modules[_PACKAGE].__path__ = list(map(str, _folders()))
-        importlib.import_module(f"{_PACKAGE}.{name}")
+        with nullcontext() if folder == _FOLDER else _foreign_code(f"{name} cannot be imported"):
+            importlib.import_module(f"{_PACKAGE}.{name}")
     return _IMPORTED[name]
 
 
@@ -262,21 +334,100 @@ def create(name: str, **options: object) -> Network:
     Raises:
         ValueError: the network or the option does not exist, or the option has an invalid value.
     """
-    network_type = network_class(name)
-    parameters = inspect.signature(network_type).parameters
-    for option in options:
-        if option not in parameters:
-            raise ValueError(unknown_name(f"option of {name}", option, parameters))
-    network = network_type(**options)
-    all_options = {
-        key: options.get(key, parameter.default) for key, parameter in parameters.items()
-    }
-    # JSON turns tuples into lists, so a loaded network would otherwise have other options.
-    network.options = {
-        key: list(value) if isinstance(value, tuple) else value
-        for key, value in all_options.items()
-    }
+    if declared := _declaration(name):
+        with _real_device():
+            network = declared(options)
+    else:
+        network, all_options = construct(name, network_class(name), options)
+        network.name = name
+        network.options = all_options
+    if network.pad_to > 1:
+        for method in ("forward", "step") if hasattr(network, "unroll") else ("forward",):
+            if callable(call := getattr(network, method, None)):
+                setattr(network, method, functools.partial(_padded, network.pad_to, call))
+    if any(map(nn.parameter.is_lazy, network.parameters())):
+        with _foreign_code(f"the lazy layers of {name} cannot be created"), torch.no_grad():
+            network.eval()(torch.zeros(1, network.window or max(2, network.min_frames), 3, 64, 64))
+        network.train()
     return network
+
+
+def construct(name: str, constructor: Callable[..., Any], options: Options) -> tuple[Any, Options]:
+    """Call the constructor of the network `name`.
+
+    Returns:
+        Its result, and the options with all defaults that JSON can hold.
+
+    Raises:
+        ValueError: an option is unknown, or the constructor fails.
+    """
+    parameters = inspect.signature(constructor).parameters
+    if all(parameter.kind != parameter.VAR_KEYWORD for parameter in parameters.values()):
+        for option in options:
+            if option not in parameters:
+                raise ValueError(unknown_name(f"option of {name}", option, parameters))
+    defaults = {}
+    for key, parameter in parameters.items():
+        with suppress(TypeError, ValueError):  # no default, or one such as a class
+            defaults[key] = json.loads(json.dumps(parameter.default))
+    defaults.pop("name", None)  # `create` could not take it
+    # JSON turns tuples into lists, so a loaded network would otherwise have other options.
+    stored = defaults | {
+        key: list(value) if isinstance(value, tuple) else value for key, value in options.items()
+    }
+    if isinstance(constructor, type) and foreign.is_ours(constructor):
+        return constructor(**options), stored
+    arguments = copy.deepcopy(options)  # the constructor may change them
+    for key in options.keys() & defaults.keys():
+        default = parameters[key].default
+        if options[key] == defaults[key] and type(options[key]) is type(defaults[key]):
+            arguments[key] = copy.deepcopy(default)  # with the types that JSON has lost
+        elif isinstance(default, tuple) and isinstance(options[key], list):
+            arguments[key] = tuple(arguments[key])
+    with _foreign_code(f"{name} cannot be created"):
+        return constructor(**arguments), stored
+
+
+@contextmanager
+def _real_device() -> Iterator[None]:
+    """Leave the meta device, whose tensors have no values for foreign code to read."""
+    with torch.device("cpu") if torch.get_default_device().type == "meta" else nullcontext():
+        yield
+
+
+@contextmanager
+def _foreign_code(failure: str) -> Iterator[None]:
+    with foreign.explained(failure), _real_device():
+        yield
+
+
+def pad_frames(frames: Tensor, below: int, right: int) -> Tensor:
+    """Pad (..., C, H, W) by reflection, or by repeating the edge if the frames are too small."""
+    mode = "reflect" if below < frames.shape[-2] and right < frames.shape[-1] else "replicate"
+    return F.pad(frames.flatten(0, -4), (0, right, 0, below), mode).unflatten(0, frames.shape[:-3])
+
+
+def _padded(
+    multiple: int, call: Callable[..., Any], frames: Tensor, *rest: Any, **inputs: Any
+) -> Any:
+    """Call `forward` or `step` on frames and priors padded to a multiple, and crop the result."""
+    height, width = frames.shape[-2:]
+    below, right = -height % multiple, -width % multiple
+    if not (below or right):
+        return call(frames, *rest, **inputs)
+    taller, wider = 1 + below / height, 1 + right / width
+    inputs = {
+        key: pad_frames(value, below, right) if isinstance(value, Tensor) else value
+        for key, value in inputs.items()
+    }
+    if size := inputs.get("size"):
+        inputs["size"] = round(size[0] * taller), round(size[1] * wider)
+    result = call(pad_frames(frames, below, right), *rest, **inputs)
+    restored = result[0] if isinstance(result, tuple) else result
+    restored = restored[
+        ..., : round(restored.shape[-2] / taller), : round(restored.shape[-1] / wider)
+    ]
+    return (restored, *result[1:]) if isinstance(result, tuple) else restored
 
 
 def check_positive(network: str, **options: object) -> None:
@@ -308,7 +459,9 @@ def unknown_name(kind: str, name: str, valid: Iterable[str]) -> str:
     or the nearest of many.
     """
     choices = sorted(valid)
-    closest = difflib.get_close_matches(name, choices, n=3, cutoff=0.5)
+    by_lower_case = {choice.lower(): choice for choice in choices}
+    matches = difflib.get_close_matches(name.lower(), by_lower_case, n=3, cutoff=0.5)
+    closest = [by_lower_case[match] for match in matches]
     hint = f"did you mean {closest[0]!r}? " if closest else ""
     if closest and len(choices) > 12:
         choices = [*closest, f"and {len(choices) - len(closest)} others"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -45,6 +46,17 @@ class Published:
     prior: Mapping[str, object] | None = None
     adaptation: Mapping[str, object] | None = None
     window: int | None = None
+
+    @property
+    def scales(self) -> tuple[float, float] | None:
+        """The lowest and highest scale in training, if it is for any scale; see `trained_scales`."""
+        return trained_scales(self.trained_on)
+
+
+def trained_scales(trained_on: str | None) -> tuple[float, float] | None:
+    """The range in a `trained_on` such as `reds/any scale (1 to 4)`; None for a fixed scale."""
+    match = re.search(r"/any scale (?:\(([\d.]+) )?to ([\d.]+)", trained_on or "")
+    return (float(match[1] or 1), float(match[2])) if match else None
 
 
 def shipped(

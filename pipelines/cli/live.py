@@ -56,6 +56,7 @@ def restore(model: Model, options: FileOptions) -> None:
     """
     from pipelines.clips import video
     from pipelines.clips.media.finishing import Finish, tap
+    from pipelines.footage import guidance
     from pipelines.footage.estimate import announce
     from pipelines.footage.pieces import Pieces, chosen_passes, restarts
     from pipelines.restoring.live import live, lookahead
@@ -86,7 +87,9 @@ def restore(model: Model, options: FileOptions) -> None:
     )
     network = wanted.cheapest(network, (header.height, header.width))
     sizes = wanted.of(network, (header.height, header.width))
-    for note in *sizes.notes, *_notes(header, options.matrix):
+    scales = guidance.scales_of(network, model.checkpoint)
+    warnings = guidance.scale_notes(scales, sizes.written[0] / header.height)
+    for note in *sizes.notes, *warnings, *_notes(header, options.matrix):
         typer.echo(f"{note}.", err=True)
     announce(model, [(passes.window, (header.height, header.width))], Pieces(window=None))
     arriving, sources = tap(source.frames())

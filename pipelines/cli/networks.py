@@ -42,8 +42,10 @@ def card(
     """Print the size and cost of a network.
 
     These are its parameters and its multiply-accumulate operations per frame, counted as in papers.
-    With --profile, the memory of a training step is estimated too.
+    With --profile, the memory of a training step is estimated too. A network of your own is first
+    taken through a training step, a save, a load and a test frame.
     """
+    from models.common.registry import is_foreign
     from pipelines import networks, params
     from pipelines.restoring.cost import cost
 
@@ -53,11 +55,17 @@ def card(
         recipe = params.entry(
             f"profile of {method}", params.entry("method", params.load().methods, method), profile
         )
-    network = networks.restorer(networks.create(method, **recipe.options))
+    network = networks.restorer(networks.create(method, **recipe.arguments))
     size = sized(network, scale, None)((height, width))
+    if is_foreign(network) and network.state_dict() and not network.frozen:
+        from pipelines.support import notes
+        from pipelines.training.preflight import rehearsal
+
+        training = recipe.training or rehearsal.any_recipe(network, (frames, height, width))
+        notes.show(rehearsal.rehearse(networks.duplicate(network), training))
     counts = cost(network, height, width, frames, size)
     memory, lines = (
-        _step_memory(method, recipe)
+        _step_memory(network, recipe)
         if recipe.training
         else ({}, [f"{profile} has no training"] if profile else [])
     )
@@ -73,13 +81,19 @@ def card(
         print(line)
 
 
-def _step_memory(method: str, recipe: Profile) -> tuple[dict[str, int], list[str]]:
+def _step_memory(network: Network, recipe: Profile) -> tuple[dict[str, int], list[str]]:
     """Estimate the memory of a profile's training step; return JSON fields and lines to print."""
+    from models.common import foreign, registry
     from pipelines.training.memory import RESERVE, estimate
 
     training = recipe.training
     assert training is not None
-    memory = estimate(method, recipe.options, training)
+    try:
+        memory = estimate(network.name, recipe.arguments, training)
+    except Exception as error:
+        if not registry.is_foreign(network):
+            raise
+        return {}, [f"a step's memory cannot be estimated from shapes: {foreign.explain(error)}"]
     fitting = ", ".join(
         f"{min(training.batch, memory.samples(size))} in {size} GB" for size in (24, 48, 80)
     )
@@ -105,7 +119,10 @@ def export_network(
         ),
     ],
     destination: Annotated[
-        Path, typer.Argument(metavar="OUT.onnx", help="Output file; must not exist yet.")
+        Path,
+        typer.Argument(
+            metavar="OUT", help="An .onnx, .pth or .safetensors file; must not exist yet."
+        ),
     ],
     lr: Annotated[
         str, typer.Option(metavar="HxW", help="Size of the input frames; fixed unless --free-size.")
@@ -126,19 +143,26 @@ def export_network(
         ),
     ] = False,
 ) -> None:
-    """Export a network to ONNX.
+    """Export a network to ONNX, or its weights as a plain state dict.
 
-    Its output in onnxruntime is then compared with that of PyTorch; see docs/export.md.
+    The output in onnxruntime is then compared with that of PyTorch; see docs/export.md. A state dict
+    has the names of the network's own class, so that class or spandrel loads it.
     """
+    from pipelines.exporting import state_dict
     from pipelines.exporting.engines import OPENVINO
     from pipelines.exporting.export import export
 
-    if destination.suffix.lower() != ".onnx":
-        raise VSRError(f"OUT is {str(destination)!r}: choose a name that ends in .onnx.")
+    if destination.suffix.lower() not in (".onnx", *state_dict.SUFFIXES):
+        raise VSRError(
+            f"OUT is {str(destination)!r}: choose a name that ends in .onnx, .pth or .safetensors."
+        )
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
     network = _named(method)
     lr_size = pixels("--lr", lr)
+    if destination.suffix.lower() in state_dict.SUFFIXES:
+        state_dict.write(network, destination, lr_size)
+        return print(f"The weights of {network.name} were written to {destination}.")
     comparisons = export(
         network, destination, lr_size, frames, sized(network, scale, size)(lr_size), free_size
     )

@@ -45,6 +45,15 @@ def signature(frame: np.ndarray) -> np.ndarray:
     return cells / 257 if frame.dtype == np.uint16 else cells
 
 
+def thinned(frame: np.ndarray) -> np.ndarray:
+    """Sample at most 192 evenly spaced rows and columns of a frame (H, W, 3).
+
+    They suffice for the means of large cells, and most of a memory-mapped frame is never read.
+    """
+    size = min(frame.shape[1], 192), min(frame.shape[0], 192)
+    return cv2.resize(frame, size, interpolation=cv2.INTER_NEAREST_EXACT)
+
+
 def cuts(frames: Iterable[np.ndarray]) -> list[int]:
     """Return the index of the first frame after each scene cut, for frames (H, W, 3) RGB."""
     finder = Cuts()

@@ -1,4 +1,4 @@
-"""Estimates time: that of restoring a job, of a running pass, and of training steps.
+"""Forecasts the time that restoring a job takes.
 
 Each estimate comes from a short trial on this machine. Only networks with frozen parts, which would
 have to be downloaded first, are estimated from their operations (`restoring/forecast.py`).
@@ -7,38 +7,26 @@ have to be downloaded first, are estimated from their operations (`restoring/for
 from __future__ import annotations
 
 import math
-import statistics
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
-from threading import Event, Lock, Thread
-from typing import TYPE_CHECKING
 
-import numpy as np
-import torch
-
-from models import Network
 from models.backbones.chunked import ChunkedNetwork
-from models.common.resize import imresize
-from models.common.threads import limit_threads
 from pipelines.clips.media import Footage
 from pipelines.footage.folders import say
 from pipelines.footage.model import Model
 from pipelines.footage.pieces import Pieces
+from pipelines.footage.progress import PassProgress  # noqa: F401  released under this module's name
 from pipelines.footage.restorer import Restorer
 from pipelines.restoring.forecast import duration
 from pipelines.restoring.restore import restore
 from pipelines.restoring.sizes import Sizes
-from pipelines.restoring.speed import fastest_precision, tensor_float
+from pipelines.restoring.speed import fastest_precision
 from pipelines.restoring.tiles import Size
-from pipelines.support import settings
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
+from pipelines.training.pace import steps_in  # noqa: F401  likewise
 from pipelines.weights.default import FAST, FASTEST
-
-if TYPE_CHECKING:
-    from pipelines.params import Training
 
 MIN_PIXELS = 2**20
 """Jobs with fewer LR pixels get no trial."""
@@ -48,10 +36,6 @@ TRIAL_SHARE = 0.01
 MIN_SIDE = 80
 LONG_SECONDS = 60
 """Jobs that take longer are announced."""
-TICK_SECONDS = 0.5
-_WARM_UP, _TIMED = 1, 3
-_OVERHEAD = 1.2
-"""A step of a real training over a timed one: it also reads its crops, and waits for the slowest worker."""
 
 
 def forecast(restorer: Restorer, clips: Sequence[tuple[Footage, Sizes]]) -> float | None:
@@ -157,106 +141,3 @@ def announce(model: Model, clips: Sequence[tuple[int, Size]], pieces: Pieces) ->
         for sentence in counted.of_network(model.network, job, model.device, model.speed):
             say(sentence)
         counted.fetch(model.network)
-
-
-class PassProgress:
-    """Counts restored frames, and by the clock those of the running pass, which come all at once.
-
-    Args:
-        seconds: the expected time per frame, until the first frames give a better one; or None.
-        total: the number of frames to come.
-        window: the frames of a pass. The count is less than that ahead, and below `total`.
-    """
-
-    def __init__(self, progress: Progress, seconds: float | None, total: int, window: int) -> None:
-        self._progress = progress
-        self._seconds = seconds
-        self._total = total
-        self._window = window
-        self._delivered = self._shown = 0
-        self._began = self._latest = time.monotonic()
-        self._lock = Lock()
-
-    def counted(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-        """Pass the frames through, while a thread keeps the count moving."""
-        ended = Event()
-
-        def keep_counting() -> None:
-            while not ended.wait(TICK_SECONDS):
-                self._update(0)
-
-        Thread(target=keep_counting, daemon=True).start()
-        try:
-            for frame in frames:
-                self._update(1)
-                yield frame
-        finally:
-            ended.set()
-
-    def _update(self, arrived: int) -> None:
-        with self._lock:
-            now = time.monotonic()
-            if arrived:
-                self._delivered += arrived
-                self._latest = now
-                self._seconds = (now - self._began) / self._delivered
-            ahead = int((now - self._latest) / self._seconds) if self._seconds else 0
-            estimate = min(self._delivered + min(ahead, self._window - 1), self._total - 1)
-            count = max(self._shown, self._delivered, estimate)
-            self._progress.frames(count - self._shown)
-            self._shown = count
-
-
-def steps_in(
-    minutes: float, network: Network, training: Training, device: str, workers: int, threads: int
-) -> int:
-    """Time a few training steps, and return how many fit into `minutes`, at least one.
-
-    The network is trained on noise, so pass a copy.
-
-    Args:
-        workers: the processes that share a batch.
-        threads: the cores of each.
-
-    Raises:
-        VSRError: not even one sample fits into the GPU.
-    """
-    from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
-
-    share = -(-training.batch // workers)
-    samples = min(share, settings.TRAIN_MICROBATCH.get() or share)
-    while True:
-        try:
-            seconds = _step_seconds(network, training, device, samples, threads) * share / samples
-            return max(1, round(60 * minutes / (_OVERHEAD * seconds)))
-        except RuntimeError as error:
-            if not is_out_of_memory(error):
-                raise
-            if samples == 1:
-                raise TooLarge(1) from error
-        samples = -(-samples // 2)  # as the training will
-
-
-def _step_seconds(
-    network: Network, training: Training, device: str, samples: int, threads: int
-) -> float:
-    """The median time of a training step on a micro-batch of `samples`."""
-    # Imported here, because restoring starts sooner without them.
-    from pipelines.training.groups import groups
-    from pipelines.training.learners import Learner
-    from pipelines.training.losses import charbonnier
-
-    learner = Learner("restorer", network, training, groups(network, training))
-    learner.begin(training, torch.device(device))
-    learner.enable_gradients(0)
-    shape = (samples, training.clip_length, 3, training.crop, training.crop)
-    lr = torch.rand(shape, generator=torch.Generator().manual_seed(0)).to(device)
-    hr, seconds = imresize(lr, network.scale), []
-    with limit_threads(threads), tensor_float(training.precision, torch.device(device)):
-        for _ in range(_WARM_UP + _TIMED):
-            began = time.perf_counter()
-            learner.update(
-                {"loss": charbonnier(network(lr), hr)}, 0
-            )  # reading the loss waits for the device
-            seconds.append(time.perf_counter() - began)
-    return statistics.median(seconds[_WARM_UP:])

@@ -16,7 +16,7 @@ import numpy as np
 
 from models import Network
 from models.common import registry
-from models.common.weights import Published
+from models.common.weights import Published, trained_scales
 from pipelines.clips.corpora.clips import Frames
 from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
@@ -241,13 +241,33 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
 
 
 def registered(network: Network, weights: Path | None) -> Published | None:
-    """The registered weights with this file's bytes, if they name a prior, adaptation or window."""
+    """The registered weights with this file's bytes, if they say how they are to be used."""
     if weights is None or network.name not in registry.names():
         return None
     for known in registry.weights(network.name).values():
-        if (known.prior or known.adaptation or known.window) and sha256(weights) == known.sha256:
+        if (known.prior or known.adaptation or known.window or known.scales) and sha256(
+            weights
+        ) == known.sha256:
             return known
     return None
+
+
+def scales_of(network: Network, weights: Path | None) -> tuple[float, float] | None:
+    """The range of scales that weights for any scale were trained for, if it is known."""
+    if not network.any_scale:
+        return None
+    known = registered(network, weights)
+    return known.scales if known else trained_scales((_record(weights) or {}).get("trained_on"))
+
+
+def scale_notes(scales: tuple[float, float] | None, scale: float) -> tuple[str, ...]:
+    """A warning if a scale is outside the range of `scales_of`."""
+    if scales is None or 0.98 * scales[0] <= scale <= 1.02 * scales[1]:  # sides are rounded
+        return ()
+    return (
+        f"these weights were trained for the scales {scales[0]:g} to {scales[1]:g}, and may make "
+        f"the video worse at {scale:.3g}: compare with `vsr preview`, or lower --strength",
+    )
 
 
 def _record(weights: Path | None) -> Record | None:

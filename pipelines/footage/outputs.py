@@ -9,9 +9,10 @@ import numpy as np
 
 from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
-from pipelines.footage.estimate import PassProgress, frame_pixels
+from pipelines.footage.estimate import frame_pixels
 from pipelines.footage.folders import say
 from pipelines.footage.journal import Comparison
+from pipelines.footage.progress import PassProgress
 from pipelines.footage.restorer import Restorer
 from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from itertools import islice
 
 import numpy as np
@@ -44,6 +44,7 @@ class Restorer:
             network, checkpoint, options.prior, model.device, options.masks
         )
         self._adapted = guidance.adapting(network, checkpoint, options.adapt, model.device)
+        self._scales = guidance.scales_of(network, checkpoint)
         self.divider = Divider(model, options)
         self._by_scene = (
             options.cuts == "auto" and options.protocol is None and uses_other_frames(network)
@@ -54,7 +55,9 @@ class Restorer:
         network = self.model.network
         if not self._as_published:
             network = self._wanted.cheapest(network, clip.size)
-        return self._wanted.of(network, clip.size, multiples)
+        sizes = self._wanted.of(network, clip.size, multiples)
+        warnings = guidance.scale_notes(self._scales, sizes.written[0] / clip.size[0])
+        return replace(sizes, notes=sizes.notes + warnings)
 
     def network_for(self, clip: Clip, sizes: Sizes) -> Network:
         """The network that gives a clip the size `sizes.made`, adapted to it if that is asked for."""

@@ -62,6 +62,7 @@ class TrainingLog:
         self._losses: dict[str, list[float]] = {}
         self._unsent: Points = {}
         self._validated: Metrics = {}
+        self._latest: Metrics = {}
         self._steps = 0
         self._warned = self._collapsed = False
         self._highest = -np.inf
@@ -79,6 +80,7 @@ class TrainingLog:
         self._all_waited += seconds * metrics["waiting"]
         self._last_step = now
         self._steps += 1
+        self._latest = metrics
         for name, value in metrics.items():
             if "loss" in name.split("/"):
                 self._losses.setdefault(name, []).append(value)
@@ -126,6 +128,8 @@ class TrainingLog:
         self._send()
         if self._tracker is not None and images:
             self._tracker.images(step, images)
+        if self._latest:  # any validation may be the last, and the last line is the stage's result
+            self._say(self._line(step, self._latest))
         self._last_step = time.monotonic()
 
     def _send(self) -> None:

@@ -32,7 +32,9 @@ def _check_unique(names: list[T]) -> list[T]:
 
 
 Names = Annotated[list[Name], AfterValidator(_check_unique)]
-Choices = Annotated[list[str], Field(min_length=1), AfterValidator(_check_unique)]
+Term = Annotated[str, AfterValidator(lambda name: name.lower())]
+"""A name that this project defines, in any case: `PSNR` means `psnr`."""
+Choices = Annotated[list[Term], Field(min_length=1), AfterValidator(_check_unique)]
 """A non-empty list of names that this project defines, such as metrics."""
 
 

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, ConfigDict, Field, FiniteFloat
 
-from pipelines.params.base import Name, Names, Strict
+from pipelines.params.base import Name, Names, Strict, Term
 
 Subject = Literal["data", "steps", "seeds"]
 
@@ -44,8 +44,8 @@ class Claim(Strict):
     without: Side
     corpus: Name | None = None
     degradation: Name
-    metric: str
-    protocol: str | None = None
+    metric: Term
+    protocol: Term | None = None
     subject: Annotated[list[Subject], _ONE_OR_MORE] = []
     published: PublishedFigures | None = None
     note: str | None = None

@@ -69,7 +69,7 @@ def sentence(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDetails]
             for option in _options(schema, node)
             for key in option.get("properties", {})
         }
-        near = difflib.get_close_matches(str(fault["loc"][-1]), valid, n=1, cutoff=0.3)
+        near = difflib.get_close_matches(str(fault["loc"][-1]).lower(), valid, n=1, cutoff=0.3)
         hint = (
             f"did you mean {near[0]!r}?" if near else f"valid keys are {', '.join(sorted(valid))}."
         )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Container
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, PositiveFloat, PositiveInt, model_validator
+from pydantic import ConfigDict, Field, PositiveFloat, PositiveInt, field_validator, model_validator
 
 from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, is_path, optional
 from pipelines.params.degradations import Range, Recipe, scale_range
@@ -109,7 +110,8 @@ class Training(Schedule, Losses):
     initial: Literal["default", "near_base"]
     """How to initialise weights that do not come from the initial checkpoint. `default` is the
     network's own scheme. With `near_base`, which suits short runs, its layer `last` starts at zero,
-    so that it first outputs the upscaled clip; a network without `last` keeps its own scheme."""
+    so that it first outputs the upscaled clip; a network without `last` keeps its own scheme.
+    In your own networks, layers that the constructor sets or `groups` freezes keep their weights."""
     groups: list[ParameterGroup] = []
     """If several prefixes match a parameter, the longest wins. Parameters in no group train from
     the first step at the full learning rate."""
@@ -123,6 +125,9 @@ class Training(Schedule, Losses):
     """Compile the larger parts of the network, which takes minutes and needs a C++ compiler."""
     upright: bool = False
     """Neither flip nor transpose crops."""
+    within_shots: bool | None = optional()
+    """Draw no sample across a scene cut of your own footage. If it is unset, samples may span
+    cuts, and the training warns of them. `vsr init` sets it in recipes/defaults.yaml."""
     degradation: Recipe | None = None
     """Degrade HR crops by these steps in every training step, instead of reading LR clips. If the
     bicubic step has a range of scales, one scale is drawn per training step."""
@@ -188,6 +193,44 @@ class Training(Schedule, Losses):
         return scale_range(self.degradation or [])
 
 
+class ExistingNetwork(Strict):
+    """An existing `nn.Module` that is used unchanged. It maps RGB in [0, 1] to the same range."""
+
+    model_config = ConfigDict(serialize_by_alias=True)
+
+    class_: str = Field(alias="class")
+    """`package.module.Class`, or `file.py:Class` with a path from the workspace. A function that
+    returns the module works too. It is called with the profile's `options`."""
+    scale: PositiveInt
+    """The output size over the input size."""
+    takes: Literal["image", "window", "clip"]
+    """An `image` is (N, 3, H, W). A `clip` is (N, T, 3, H, W), and all its frames are restored. Of
+    a `window`, which has the same axes, only the middle frame is."""
+    frames: PositiveInt | None = None
+    """The frames of a window, or the fewest of a clip."""
+    pad_to: PositiveInt | None = None
+    """Pad frames by reflection until their sides are multiples of this, and crop the output."""
+    output: Annotated[int, Field(ge=0)] | str | None = None
+    """The index or key of the restored frames, if several results have their shape."""
+
+    @field_validator("class_")
+    @classmethod
+    def _check_class(cls, reference: str) -> str:
+        if reference.endswith(".py") or not re.fullmatch(
+            r"(.+\.py:|\w+(\.\w+)*[.:])\w+", reference
+        ):
+            raise ValueError("write package.module.Class or path/to/file.py:Class")
+        return reference
+
+    @model_validator(mode="after")
+    def _check_frames(self) -> Self:
+        if self.takes == "window" and (self.frames or 0) % 2 == 0:
+            raise ValueError("set `frames` to the length of the window, an odd number")
+        if self.takes == "image" and self.frames not in (None, 1):
+            raise ValueError("an image is one frame: remove `frames`")
+        return self
+
+
 class Profile(Strict):
     """One configuration of a method: the options of `models.create`, and how it is trained.
 
@@ -197,9 +240,19 @@ class Profile(Strict):
     restoring it.
     """
 
+    network: ExistingNetwork | None = optional()
+    """The class of a method that no file registers. A method has one class; its profiles without
+    this key use the first that has it."""
     options: dict[str, Any] = {}
     training: Training | None = None
     adaptation: Adaptation | None = None
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        """The keywords of `models.create`. Checkpoints store them, so they never name the class."""
+        if self.network is None:
+            return self.options
+        return {"options": self.options, **self.network.model_dump(exclude={"class_"})}
 
 
 def published_profile(profiles: Container[str], corpus: str | None) -> str:

@@ -7,7 +7,6 @@ al., "Ada-VSR", ACM MM 2021, Sec. 3.2, Algorithm 2 and Eq. 10), and then restore
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -17,6 +16,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from models import Network
+from pipelines import networks
 from pipelines.clips.levels import to_tensor
 from pipelines.degradations import recipes
 from pipelines.params import Adaptation
@@ -64,7 +64,7 @@ def adapted(
     reduction = _reduction(adaptation, clip, round(network.scale), drawn)
     if reduction is None:
         return network
-    student = copy.deepcopy(network).to(device).eval().requires_grad_(True)
+    student = networks.duplicate(network).to(device).eval().requires_grad_(True)
     small, target = (frames.to(device) for frames in _reduced(network, clip, reduction))
     degraded = small[:, :: network.time_scale]
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)

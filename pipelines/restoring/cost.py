@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-import copy
 import math
+import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
 import torch
 from torch import Tensor
+from torch.nn.attention import SDPBackend, sdpa_kernel
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.flop_counter import FlopCounterMode
 
 from models import Network
+from models.common import foreign
 from models.common.deform import ModulatedDeformConv
+from models.common.registry import is_foreign
 from models.common.repeats import abridged
+from pipelines import networks
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
 
@@ -38,7 +43,8 @@ def cost(
     interpolation, warping and element-wise operations do not. The operations of a clip of `frames`
     frames are divided evenly among the restored frames. BasicVSR's two flows between neighbours
     therefore count 2 (T-1)/T times per frame, and EDVR, which restores every frame from its own
-    window, counts one window per frame.
+    window, counts one window per frame. A foreign network that needs the values of its tensors is
+    run on random frames.
 
     Args:
         network: a registered network.
@@ -59,8 +65,8 @@ def cost(
             f"{network.name} cannot restore {frames} frames of {width}x{height}, so they have no "
             f"cost: give at least {network.min_frames} frames of at least 1x1."
         )
-    shapes_only = copy.deepcopy(network).to("meta").eval()
-    total, deform = _clip_flops(shapes_only, frames, height, width, size)
+    flops = _foreign_flops if is_foreign(network) else _clip_flops
+    total, deform = flops(network, frames, height, width, size)
     return {
         "parameters": sum(parameter.numel() for parameter in network.parameters()),
         "gmacs": total / (2e9 * network.output_frames(frames)),
@@ -68,8 +74,32 @@ def cost(
     }
 
 
-def _clip_flops(
+def _foreign_flops(
     network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None
+) -> tuple[int, int]:
+    """Return `_clip_flops`, on the meta device if the network runs there, else on its own."""
+    with suppress(Exception):  # a real fault is raised again below
+        return _clip_flops(network, frames, height, width, size)
+    device = next((parameter.device.type for parameter in network.parameters()), "cpu")
+    try:
+        with sdpa_kernel(SDPBackend.MATH):  # the counter does not know the CPU's fused attention
+            return _clip_flops(network, frames, height, width, size, device)
+    except VSRError:
+        raise
+    except Exception as error:
+        raise VSRError(
+            f"{network.name} fails on frames of {width}x{height}: {foreign.explain(error)}; "
+            f"{foreign.PADDING}."
+        ) from error
+
+
+def _clip_flops(
+    network: Network,
+    frames: int,
+    height: int,
+    width: int,
+    size: tuple[int, int] | None,
+    device: str = "meta",
 ) -> tuple[int, int]:
     """Return the FLOPs for a whole clip: the total, and the part in deformable convolutions.
 
@@ -77,16 +107,18 @@ def _clip_flops(
     same work for every frame. In other networks every further `period` of frames costs the same, so
     the cost of long clips is extrapolated.
     """
-    if network.window:
-        total, deform = _count(network, network.window, height, width, size)
+    network = networks.duplicate(network).to(device).eval().requires_grad_(False)
+    if network.window or network.wraps_foreign and network.causal:
+        total, deform = _count(network, network.window or 1, height, width, size, device)
         return frames * total, frames * deform
     short = max(SHORT, network.min_frames, network.chunk)
     short += (frames - short) % network.period
     periods = (frames - short) // network.period
     if periods < 2:
-        return _count(network, frames, height, width, size)
+        return _count(network, frames, height, width, size, device)
     base, longer = (
-        _count(network, count, height, width, size) for count in (short, short + network.period)
+        _count(network, count, height, width, size, device)
+        for count in (short, short + network.period)
     )
     total, deform = (
         cost + periods * (more - cost) for cost, more in zip(base, longer, strict=True)
@@ -95,16 +127,22 @@ def _clip_flops(
 
 
 def _count(
-    network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None = None
+    network: Network,
+    frames: int,
+    height: int,
+    width: int,
+    size: tuple[int, int] | None = None,
+    device: str = "meta",
 ) -> tuple[int, int]:
-    """Count the total and deformable-convolution FLOPs by running the network on meta tensors."""
+    """Count the total and deformable-convolution FLOPs by running the network on a device."""
     deform = _deform_operator(network)
     counter = FlopCounterMode(
         display=False, custom_mapping={deform: _deform_flops} if deform else {}
     )
-    clip = _empty_clip(3, frames, height, width)
+    generator = torch.Generator("cpu" if device == "meta" else device).manual_seed(0)
+    clip = torch.rand(1, frames, 3, height, width, device=device, generator=generator)
     inputs: dict[str, object] = {
-        name: _empty_clip(kinds.get(name).channels, frames, height, width)
+        name: clip.new_zeros(1, frames, kinds.get(name).channels, height, width)
         for name in network.priors
     }
     if size is not None:
@@ -203,15 +241,13 @@ def _deform_operator(network: Network) -> object:
 
     torchvision is imported only when needed, because that takes longer than most counts.
     """
-    if not any(isinstance(module, ModulatedDeformConv) for module in network.modules()):
+    if "torchvision.ops" not in sys.modules and not any(
+        isinstance(module, ModulatedDeformConv) for module in network.modules()
+    ):
         return None
     import torchvision.ops  # noqa: F401 - registers the operator
 
     return torch.ops.torchvision.deform_conv2d
-
-
-def _empty_clip(channels: int, frames: int, height: int, width: int) -> Tensor:
-    return torch.empty(1, frames, channels, height, width, device="meta")
 
 
 def _deform_flops(

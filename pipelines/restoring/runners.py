@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from itertools import islice
 from typing import Any, Protocol, cast
 
@@ -19,6 +19,8 @@ from models import Network
 from models.backbones.chunked import ChunkedNetwork
 from models.backbones.online import OnlineNetwork, State
 from models.backbones.shared_flow import SharedFlow
+from models.common import foreign
+from models.common.registry import is_foreign, takes_shortcuts
 from models.native.recycling import recycling
 from pipelines.clips.levels import to_tensor
 from pipelines.priors import kinds
@@ -139,24 +141,35 @@ class Runner:
                 return
             yield result
 
+    @cached_property
+    def _without_gradients(self) -> Callable[[], AbstractContextManager[None]]:
+        # A tensor that a network caches in inference mode cannot be used in a later training.
+        return torch.inference_mode if takes_shortcuts(self.network) else torch.no_grad
+
     # It must end before a generator yields, or it would leak into the consumer's code.
     @contextmanager
     def running(self, clip: Tensor) -> Iterator[None]:
         """Context of inference on a clip at this runner's speed. Raises like `forward`."""
         try:
-            with torch.inference_mode(), running(self.speed, self.device):
+            with self._without_gradients(), running(self.speed, self.device):
                 yield
-        except ValueError as error:
-            raise VSRError(str(error)) from error
-        except (RuntimeError, MemoryError) as error:
-            if not isinstance(
-                error, MemoryError | torch.OutOfMemoryError
-            ) and not OUT_OF_MEMORY.search(str(error)):
+        except VSRError:
+            raise
+        except Exception as error:
+            frames = f"{clip.shape[1]} frames of {clip.shape[-1]}x{clip.shape[-2]}"
+            if isinstance(error, MemoryError | torch.OutOfMemoryError) or OUT_OF_MEMORY.search(
+                str(error)
+            ):
+                raise TooLarge(
+                    f"{frames} at once do not fit into memory: use a smaller window or tile."
+                ) from error
+            if isinstance(error, ValueError):
+                raise VSRError(str(error)) from error
+            if isinstance(error, torch.AcceleratorError) or not is_foreign(self.network):
                 raise
-            height, width = clip.shape[-2:]
-            raise TooLarge(
-                f"{clip.shape[1]} frames of {width}x{height} at once do not fit into memory: use a "
-                "smaller window or tile."
+            name = getattr(self.network, "name", "the network")
+            raise VSRError(
+                f"{name} fails on {frames}: {foreign.explain(error)}; {foreign.PADDING}."
             ) from error
 
     def default_size(self, inputs: Sequence[Input]) -> Size:
@@ -169,7 +182,7 @@ class Runner:
         restored: Tensor = self.network(clip, **inputs)
         return restored
 
-    @torch.inference_mode()
+    @torch.no_grad()
     def forward(
         self,
         clip: Tensor,

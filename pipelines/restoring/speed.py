@@ -13,6 +13,7 @@ from torch import Tensor
 
 from models import Network
 from models.backbones.online import OnlineNetwork, State, Step
+from models.common.registry import takes_shortcuts
 from models.native import filtering, phases, routine, sampling, winograd
 from models.native.convolution import use_native
 from pipelines import networks
@@ -58,17 +59,20 @@ def accelerate(network: Network, speed: Speed) -> Network:
 
     Sets the memory layout, and enables native code on a CPU unless compiling. With `speed.compile`,
     the larger submodules are compiled; on CUDA, the step of an online network is instead compiled
-    as a whole and replayed as a CUDA graph. A compiled network stays compiled.
+    as a whole and replayed as a CUDA graph. A compiled network stays compiled. Layout and native
+    code apply only to a network that `takes_shortcuts`.
     """
     on_gpu = any(parameter.is_cuda for parameter in network.parameters())
     on_apple = any(parameter.is_mps for parameter in network.parameters())
     planar = (on_apple or on_gpu and speed.precision == "float32") and not speed.channels_last
-    networks.set_layout(network, torch.contiguous_format if planar else torch.channels_last)
-    if not (on_gpu or on_apple or speed.compile):
+    is_safe = takes_shortcuts(network)
+    if is_safe or speed.channels_last:
+        networks.set_layout(network, torch.contiguous_format if planar else torch.channels_last)
+    if is_safe and not (on_gpu or on_apple or speed.compile):
         networks.set_layout(network, torch.channels_last_3d)
         use_native(network)
         load_native()
-    if speed.compile and isinstance(network, OnlineNetwork) and on_gpu:
+    if speed.compile and isinstance(network, OnlineNetwork) and on_gpu and network.pad_to == 1:
         if "step" not in vars(network):
             network.step = replayed(network.step)
     elif speed.compile:

@@ -24,7 +24,9 @@ A longer list is cut to five names, the closest if there are any.
 def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
     """Build the error for a misspelt name, suggesting the closest valid one and listing others."""
     names = sorted(known)
-    near = difflib.get_close_matches(name, names, n=5, cutoff=0.5)
+    by_lower_case = {other.lower(): other for other in names}
+    matches = difflib.get_close_matches(name.lower(), by_lower_case, n=5, cutoff=0.5)
+    near = [by_lower_case[match] for match in matches]
     near.sort(key=lambda other: sorted(other) != sorted(name))  # transposed letters first
     hint = f"did you mean {near[0]!r}?" if near else "no known name is similar."
     listed = (

@@ -27,14 +27,17 @@ def groups(network: nn.Module, training: Training) -> list[Group]:
         prefixes = [group.prefix for group in training.groups]
         twice = next(prefix for prefix in prefixes if prefixes.count(prefix) > 1)
         raise VSRError(f"`groups` has the prefix {twice!r} twice: remove one of them.")
-    trainable = {
-        name: parameter for name, parameter in network.named_parameters() if parameter.requires_grad
-    }
+    # Prefixes are those of an adapter's module, without the adapter's own.
+    module = network.get_submodule("network" if getattr(network, "wraps_foreign", False) else "")
+    parameters = dict(module.named_parameters())
+    trainable = {name: value for name, value in parameters.items() if value.requires_grad}
+    if not trainable:
+        raise VSRError("the network has no parameters to train: make it a baseline.")
     for group in training.groups:
-        if not any(name.startswith(group.prefix) for name in trainable):
-            raise unknown(
-                "prefix of parameters", group.prefix, {_top_level(name) for name in trainable}
-            )
+        # A part that the constructor has frozen may be frozen again.
+        names = trainable if group.rate else parameters
+        if not any(name.startswith(group.prefix) for name in names):
+            raise unknown("prefix of parameters", group.prefix, set(map(_top_level, names)))
     for name, parameter in trainable.items():
         matching = [group.prefix for group in training.groups if name.startswith(group.prefix)]
         members[max(matching, key=len, default=None)].append(parameter)

@@ -7,18 +7,27 @@ networks to predict no motion.
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import torch
-from torch import nn
+from torch import Tensor, nn
+from torch.nn.modules.module import register_module_parameter_registration_hook
 
 from models import Network
+from models.common import foreign
 from models.common.blocks import LEAK
 from models.common.near_base import OwnInitialisation
+from pipelines import networks
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from models.spynet import SPyNet
+
+Layer = nn.Conv2d | nn.Conv3d | nn.Linear
+"""The layers that `near_base` initialises."""
 
 _LAST_FACTOR = 0.1
 """Factor on a flow network's last weights: the initial flow is near zero, but gradients pass."""
@@ -42,7 +51,7 @@ def initialise_near_base(network: Network) -> None:
         VSRError: the network has no layer `last`.
     """
     last = network.last_layer
-    if not isinstance(last, nn.Conv2d | nn.Conv3d | nn.Linear):
+    if not isinstance(last, Layer):
         raise VSRError(
             f"`initial: near_base` needs the last convolution or linear layer of {network.name} as "
             "its attribute `last`: add that to its class, or set `initial` to default."
@@ -63,7 +72,7 @@ def initialise_near_base(network: Network) -> None:
         (
             layer
             for layer in network.modules()
-            if isinstance(layer, nn.Sequential) and layer[-1] is last
+            if isinstance(layer, nn.Sequential) and len(layer) and layer[-1] is last
         ),
         nn.Sequential(),
     )
@@ -72,6 +81,72 @@ def initialise_near_base(network: Network) -> None:
             _he(layer)
     for parameter in last.parameters():
         nn.init.zeros_(parameter)
+
+
+@contextmanager
+def recorded_draws() -> Iterator[dict[nn.Module, Tensor]]:
+    """Collect the state of the random generator at the creation of each layer in the block."""
+    states: dict[nn.Module, Tensor] = {}
+
+    def record(layer: nn.Module, name: str, parameter: Tensor) -> None:
+        states.setdefault(layer, torch.get_rng_state())
+
+    with register_module_parameter_registration_hook(record):
+        yield states
+
+
+@torch.no_grad()
+def initialise_unset(
+    network: Network, draws: Mapping[nn.Module, Tensor], frozen: tuple[str, ...]
+) -> list[str]:
+    """Apply `initialise_near_base` to a foreign network, except where its weights are deliberate.
+
+    A layer's weights are deliberate if they are frozen, or not what PyTorch drew for it. Our blocks
+    draw their own, so in them only weights count that no seed changes, such as pretrained ones.
+
+    Args:
+        draws: from `recorded_draws` around the network's creation.
+        frozen: the prefixes of the parameters that the recipe freezes.
+
+    Returns:
+        The names of the layers that were spared.
+    """
+    with torch.random.fork_rng(devices=[]):
+        redrawn = networks.create(network.name, **network.options).state_dict()
+    blocks = [block for block in network.modules() if foreign.is_ours(type(block))]
+    ours = {layer for block in blocks for layer in block.modules()}
+    deliberate: dict[str, list[tuple[Tensor, Tensor]]] = {}
+    for name, layer in network.named_modules():
+        if not isinstance(layer, Layer):
+            continue
+        key = f"{name}.weight"
+        if layer in ours:
+            is_set = (
+                key in redrawn and bool(layer.weight.any()) and layer.weight.equal(redrawn[key])
+            )
+        else:
+            is_set = layer not in draws or not _is_as_drawn(layer, draws[layer])
+        if is_set or key.startswith(frozen) or not all(p.requires_grad for p in layer.parameters()):
+            deliberate[name] = [(value, value.clone()) for value in layer.parameters()]
+    initialise_near_base(network)
+    spared = [name for name, pairs in deliberate.items() if not all(a.equal(b) for a, b in pairs)]
+    for name in spared:
+        for parameter, value in deliberate[name]:
+            parameter.copy_(value)
+    return spared
+
+
+def _is_as_drawn(layer: Layer, state: Tensor) -> bool:
+    """Whether a layer has PyTorch's default weights, drawn from this state of the generator."""
+    generator = torch.Generator().set_state(state)
+    bound = 1 / math.sqrt(layer.weight[0].numel())
+    return isinstance(layer.weight, nn.Parameter) and all(
+        value.cpu()
+        .float()
+        .allclose(torch.empty(value.shape).uniform_(-bound, bound, generator=generator), atol=1e-6)
+        for value in (layer.weight, layer.bias)
+        if value is not None
+    )
 
 
 @torch.no_grad()
@@ -98,7 +173,7 @@ def _learns(layer: nn.Conv2d | nn.Conv3d) -> bool:
     return layer.weight.requires_grad and bool(layer.weight.any())
 
 
-def _he(layer: nn.Conv2d | nn.Conv3d | nn.Linear, leak: float = 0.0) -> None:
+def _he(layer: Layer, leak: float = 0.0) -> None:
     """He initialisation for rectifiers of negative slope `leak`, with a bias of zero."""
     nn.init.kaiming_normal_(layer.weight, a=leak)
     if layer.bias is not None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,9 +10,10 @@ from torch import Tensor, distributed, nn
 from torch.optim.swa_utils import get_ema_multi_avg_fn
 
 from models.common.deform import GuidedDeformConv
+from models.common.registry import takes_shortcuts
 from models.native.convolution import use_native
 from pipelines.monitoring import Metrics
-from pipelines.networks import set_layout
+from pipelines.networks import duplicate, set_layout
 from pipelines.params import Learning, Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training.optimisation.muon import Muon
@@ -65,9 +65,15 @@ class Learner:
                 et al., "ZeRO", SC 2020, stage 1).
         """
         self.network.to(device)
-        if device.type == "cpu":
-            set_layout(self.network, torch.channels_last)
-            use_native(self.network)
+        self._average = (
+            None if self.learning.ema is None else duplicate(self.network).requires_grad_(False)
+        )
+        if device.type == "cpu" and takes_shortcuts(self.network):
+            for network in {self.network, self.final}:
+                set_layout(network, torch.channels_last)
+                use_native(network)
+        # Other buffers are caches, whose shapes may follow the input.
+        self._saved_buffers = dict(self.network.named_buffers()).keys() & self.network.state_dict()
         self._optimiser: Any
         optimiser = self.learning.optimiser
         optimiser_type = {"adam": torch.optim.Adam, "adamw": torch.optim.AdamW, "muon": Muon}[
@@ -75,7 +81,7 @@ class Learner:
         ]
         options: dict[str, Any] = {"betas": optimiser.betas, "weight_decay": optimiser.decay}
         if optimiser_type is not Muon:
-            options["fused"] = True
+            options["fused"] = all(map(torch.is_floating_point, self._parameters))
         groups = [{"params": group.parameters} for group in self.groups]
         if sharded:
             from torch.distributed.optim import ZeroRedundancyOptimizer  # takes a second
@@ -85,9 +91,6 @@ class Learner:
             self._optimiser = optimiser_type(groups, **options)
         self._sharded = sharded
         self._scaler = torch.amp.GradScaler(device.type, enabled=schedule.precision == "float16")
-        self._average = (
-            None if self.learning.ema is None else copy.deepcopy(self.network).requires_grad_(False)
-        )
         self._iterations = schedule.iterations
         self._accumulated: list[tuple[float, dict[str, Tensor]]] = []
 
@@ -253,8 +256,10 @@ class Learner:
         """Update the exponential moving average of the parameters, and copy the buffers."""
         if self._average is None or self.learning.ema is None:
             return
-        get_ema_multi_avg_fn(self.learning.ema)(
-            list(self._average.parameters()), list(self.network.parameters()), None
+        averaged, current = (
+            [each for each in network.parameters() if each.is_floating_point() or each.is_complex()]
+            for network in (self._average, self.network)
         )
-        for target, source in zip(self._average.buffers(), self.network.buffers(), strict=True):
-            target.copy_(source)
+        get_ema_multi_avg_fn(self.learning.ema)(averaged, current, None)
+        for name in self._saved_buffers:
+            self._average.get_buffer(name).copy_(self.network.get_buffer(name))

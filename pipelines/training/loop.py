@@ -21,6 +21,7 @@ from torch import Tensor, distributed, nn
 from torch.nn.parallel import DistributedDataParallel
 
 from models import Network, checkpoints
+from models.common.registry import is_foreign
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Precision, Schedule, Training
 from pipelines.restoring.compilation import compiler_errors
@@ -329,7 +330,10 @@ class _Updates:
         # DistributedDataParallel exchanges the gradients of those parameters that require them when
         # it is created.
         loss = _Loss(self._task, learner)
-        return DistributedDataParallel(loss, broadcast_buffers=False) if self._world > 1 else loss
+        if self._world == 1:
+            return loss
+        unused = is_foreign(learner.network)  # ours use all their parameters in every step
+        return DistributedDataParallel(loss, broadcast_buffers=False, find_unused_parameters=unused)
 
 
 def _memory(device: torch.device) -> Metrics:

@@ -75,6 +75,7 @@ def estimate(method: str, options: Mapping[str, object], training: Training) -> 
     ):
         with META:
             network = networks.restorer(networks.create(method, **options))
+            network.to(META)  # foreign networks are created on the CPU
             _keep_frozen_parts(network)
             task = (_MetaTransfer if training.meta else _Restoration)(network, training)
         gc.collect()
@@ -160,7 +161,7 @@ def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
     return attend
 
 
-class _Shapes:
+class Shapes:
     """A `samplers.Source` of empty tensors, in the largest shapes that a recipe draws."""
 
     def __init__(self, network: Network, training: Training) -> None:
@@ -219,7 +220,7 @@ class _Restoration(Restoration):
         super().__init__(
             network,
             training.model_copy(update={"losses": others, "compile": False}),
-            _Shapes(network, training),
+            Shapes(network, training),
         )
         for place, loss in enumerate(training.losses):
             if isinstance(loss, params.Perceptual):

@@ -20,8 +20,8 @@ from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.restoring.compilation import compile_parts
 from pipelines.support.errors import VSRError
+from pipelines.support.notes import Note, listed
 from pipelines.training import groups, objective, validation
-from pipelines.training.batches.clip_sets import listed
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
@@ -56,8 +56,6 @@ class Restoration:
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
         self.views, short_clip_notes = _long_enough(network, training, source.views)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
-        if training.initial == "near_base" and network.last_layer is None:
-            self.notes.append("it has no layer `last`, so it began with its own initialisation")
         parts = {name: source.sha256 for name, source in network.frozen_sources.items()}
         self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)
@@ -137,7 +135,10 @@ class Restoration:
         dtype = AUTOCAST.get(self.training.precision) if self.network.frozen else None
         with torch.autocast(device.type, dtype) if dtype else nullcontext():
             restored = self.restored(
-                network, lr, {name: clip[name] for name in self.network.priors}, **self._size(hr)
+                network,
+                lr.clone(),
+                {name: clip[name] for name in self.network.priors},
+                **self._size(hr),
             )
         restored = restored.float() if dtype else restored
         middle = (
@@ -237,7 +238,7 @@ def _check(network: Network, training: Training, source: Source) -> None:
         )
         raise VSRError(
             f"the network has the scale {network.scale:g} and the LR clips have {clip_scale}: "
-            "train it on clips of its scale, or correct `scale` in its class."
+            "train it on clips of its scale, or correct `scale` in its class or profile."
         )
     if network.time_scale > 1 and training.mirror:
         raise VSRError(
@@ -260,7 +261,7 @@ def _check(network: Network, training: Training, source: Source) -> None:
 
 def _long_enough(
     network: Network, training: Training, views: list[View]
-) -> tuple[list[View], list[str]]:
+) -> tuple[list[View], list[Note]]:
     """Return the views with enough frames for the network, and a note that names the others.
 
     Raises:
@@ -281,4 +282,4 @@ def _long_enough(
     short = f"{listed(faults)}, and the network needs at least {needed}"
     if faults and not usable:
         raise VSRError(f"no validation clip is long enough ({short}): add a longer one.")
-    return usable, [f"left out of the validation: {short}"] if faults else []
+    return usable, [Note(f"left out of the validation: {short}", "warning")] if faults else []

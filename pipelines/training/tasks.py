@@ -8,14 +8,17 @@ from pathlib import Path
 import torch
 
 from models import Network
+from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.clips.store import Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
+from pipelines.support.notes import Note
 from pipelines.training import saved_network
+from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.latents import LATENTS, WithLatents
 from pipelines.training.batches.samplers import source
-from pipelines.training.initial import initialise_near_base
+from pipelines.training.initial import Layer, initialise_near_base, initialise_unset, recorded_draws
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
 from pipelines.training.warm_start import begin_with
@@ -29,6 +32,7 @@ def restoration_task(
     lr: Path | None = None,
     start: Path | None = None,
     priors: Mapping[str, Path] | None = None,
+    cuts: Cuts | None = None,
 ) -> Restoration:
     """Build an experiment's training task: its initialised network, its data and its losses.
 
@@ -37,13 +41,14 @@ def restoration_task(
         hr: store of HR clips.
         lr: store of LR clips; None if the recipe has a `degradation`.
         priors: stores of priors of the LR frames, by the names in `network.priors`.
+        cuts: the scene cuts that no sample may span.
 
     Raises:
         VSRError: as `Restoration`, `source` and `initial_network`, or `priors` are not those that
             the network takes.
     """
     prior_paths = priors or {}
-    created = initial_network(network, options, training, start)
+    created, notes = _initialised(network, options, training, start)
     if set(prior_paths) != set(created.priors):
         needed, provided = (
             " and ".join(sorted(names)) or "no priors" for names in (created.priors, prior_paths)
@@ -51,13 +56,17 @@ def restoration_task(
         raise VSRError(f"the network takes {needed} and got {provided}: train it with {needed}.")
     stores = {name: Store(prior_paths[name]) for name in created.priors}
     if start is not None and lr is not None and LATENTS in saved_network.read(start):
-        return Restoration(
+        latents = Store(start / LATENTS)
+        task = Restoration(
             created,
             training,
-            WithLatents(training, Store(hr), Store(lr), stores, Store(start / LATENTS), created),
+            WithLatents(training, Store(hr), Store(lr), stores, latents, created, cuts),
         )
-    task = MetaTransfer if training.meta else Restoration
-    return task(created, training, source(training, Store(hr), Store(lr) if lr else None, stores))
+    else:
+        clips = source(training, Store(hr), Store(lr) if lr else None, stores, cuts)
+        task = (MetaTransfer if training.meta else Restoration)(created, training, clips)
+    task.notes += notes
+    return task
 
 
 def initial_network(
@@ -73,15 +82,38 @@ def initial_network(
     Raises:
         VSRError: as `begin_with`, or the initial checkpoint lacks a frozen part.
     """
+    return _initialised(network, options, training, start)[0]
+
+
+def _initialised(
+    network: str, options: Mapping[str, object], training: Training, start: Path | None
+) -> tuple[Network, list[Note]]:
+    """Return `initial_network`, and notes on where `initial: near_base` did not apply."""
     torch.manual_seed(training.seed)
-    created = networks.restorer(networks.create(network, **options))
-    if training.initial == "near_base" and created.last_layer is not None:
-        initialise_near_base(created)
+    with recorded_draws() as draws:
+        created = networks.restorer(networks.create(network, **options))
+    notes = []
+    if training.initial == "near_base":
+        if not isinstance(created.last_layer, Layer):
+            notes.append(Note("it has no layer `last`, so it began with its own initialisation"))
+        elif is_foreign(created):
+            frozen = tuple(
+                group.prefix for group in training.groups if group.frozen or not group.rate
+            )
+            if spared := initialise_unset(created, draws, frozen):
+                more = f" and {len(spared) - 3} more layers" if len(spared) > 3 else ""
+                notes.append(
+                    Note(f"kept the constructor's weights in {', '.join(spared[:3])}{more}")
+                )
+        else:
+            initialise_near_base(created)
     if start is not None:
         begin_with(created, start)
+        if saved_network.origins(start):
+            notes = []  # the note of `begin_with` says where the weights come from
     if lacking := [name for name, part in created.frozen.items() if part.source is None]:
         raise VSRError(
             f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with "
             "such parts."
         )
-    return created
+    return created, notes

@@ -72,8 +72,19 @@ def begin_with(network: Network, folder: Path) -> Beginning:
                 )
             notes.append(f"begins with {origin.name} ({origin.note})")
             continue
+        if network.wraps_foreign and source.wraps_foreign and not network.state_dict():
+            try:
+                network.build(source.state_dict())  # `image` has the layers of its start
+            except ValueError as error:
+                raise VSRError(
+                    f"{network.name} cannot start from {origin.name}: {error}"
+                ) from error
         part = next(
-            (name for name, child in network.named_children() if isinstance(source, type(child))),
+            (
+                name
+                for name, child in network.named_children()
+                if isinstance(source, type(child)) and type(child) is not nn.Module
+            ),
             None,
         )
         prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))

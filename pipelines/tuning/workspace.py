@@ -14,13 +14,13 @@ from pipelines import metrics, networks, params
 from pipelines.diagnosis import recipe
 from pipelines.diagnosis.candidates import PROFILE
 from pipelines.diagnosis.diagnose import Diagnosis
-from pipelines.footage.estimate import steps_in
 from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR, SCRATCH
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout, settings
 from pipelines.support.digests import sha256
 from pipelines.support.errors import VSRError
+from pipelines.training.pace import steps_in
 from pipelines.tuning import excerpts, isolated, machine
 from pipelines.tuning.candidates import Candidate
 from pipelines.workspace import creation, templates, yaml_editor

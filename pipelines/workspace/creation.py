@@ -10,8 +10,9 @@ from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 
+from pipelines.params.inheritance import DEFAULTS
 from pipelines.support.errors import VSRError
-from pipelines.workspace import studies, templates
+from pipelines.workspace import schemas, studies, templates
 
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))
 _RESERVED = (
@@ -24,6 +25,12 @@ _RESERVED = (
     "report",
 )
 """Paths that must not exist yet, because a new workspace would overwrite them."""
+
+_DEFAULTS = (
+    "# Keys for all training recipes that do not set them.\n"
+    "within_shots: true    # no training sample spans a scene cut of your own footage\n"
+)
+"""Only new workspaces get this file. In a migrated one, it would change the trainings."""
 
 
 def params_of(names: Iterable[str]) -> studies.Merged:
@@ -51,6 +58,7 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
             "choose another folder, or if it is a workspace, run `vsr add` or `vsr migrate` in it."
         )
     texts = {**templates.files(root), **(replaced or {}), Path("params.yaml"): params}
+    texts |= {DEFAULTS: _DEFAULTS, **schemas.files()}
     with ExitStack() as undo:
         for path in dict.fromkeys(
             place for file in (*texts, Path(".git")) for place in _from_top(root / file)
@@ -64,7 +72,7 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
         for file, text in texts.items():
             (root / file).parent.mkdir(exist_ok=True)
             if file in new:
-                (root / file).write_text(text, encoding="utf-8")
+                (root / file).write_text(schemas.linked(file, text), encoding="utf-8")
             elif file in _IGNORES:
                 add_lines(root / file, text)
         undo.pop_all()
@@ -87,6 +95,7 @@ def commit(root: Path) -> None:
     ).returncode
     identity = () if has_identity else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
+    files += [str(path) for path in (DEFAULTS, schemas.FOLDER) if (root / path).exists()]
     _run(root, "git", "add", "--force", "--", *files)
     _run(
         root,

@@ -21,9 +21,9 @@ from pipelines import api, metrics, params, results
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.recipe import HIDDEN, blur_discount, over_intervals
-from pipelines.footage import estimate
 from pipelines.footage.side_by_side import open_sample
 from pipelines.support.errors import VSRError, check_version
+from pipelines.training import pace
 from pipelines.tuning import candidates, excerpts, isolated, machine, tune, workspace
 from pipelines.tuning.ranking import Ranking
 from pipelines.weights.default import DEFAULT
@@ -320,13 +320,11 @@ def test_the_settings_limit_gpus_and_cores(monkeypatch):
 def test_a_batch_that_exceeds_the_gpu_is_timed_in_parts(monkeypatch):
     def seconds(network, training, device, samples, threads):
         if samples > 2:
-            raise estimate.torch.OutOfMemoryError
+            raise pace.torch.OutOfMemoryError
         return 0.5
 
-    monkeypatch.setattr(estimate, "_step_seconds", seconds)
-    assert (
-        estimate.steps_in(1.2, None, params.Training.model_construct(batch=8), "cuda", 1, 1) == 30
-    )
+    monkeypatch.setattr(pace, "_step_seconds", seconds)
+    assert pace.steps_in(1.2, None, params.Training.model_construct(batch=8), "cuda", 1, 1) == 30
 
 
 def test_an_isolated_call_returns_and_raises():

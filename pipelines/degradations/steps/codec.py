@@ -39,6 +39,7 @@ class Codec(BaseStep):
     encoder: ClassVar[video.Encoder]
     min_side: ClassVar[int] = 0
     """The shortest side that the encoder takes."""
+    min_width: ClassVar[int] = 0
 
     if TYPE_CHECKING:  # as fields, they would change the order of keys in manifests
         bit_rate: Drawn | None
@@ -154,7 +155,7 @@ def compress(
     down, across = subsampling(pixel_format)
     codec = cast(type[Codec], step_class(step["op"]))
     bottom = max(-height % down, codec.min_side - height)
-    right = max(-width % across, codec.min_side - width)
+    right = max(-width % across, codec.min_side - width, codec.min_width - width)
     if bottom or right:
         frames = (np.pad(frame, ((0, bottom), (0, right), (0, 0)), mode="edge") for frame in frames)
     with video.recompressed(

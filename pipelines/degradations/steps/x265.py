@@ -26,6 +26,7 @@ class X265(ConstantQuality):
 
     encoder = "libx265"
     min_side = 16
+    min_width = 50  # x265 corrupts the heap on narrower frames
     codec = "hevc"
     crfs = range(52)
     usual = {"preset": "medium"}

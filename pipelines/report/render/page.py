@@ -10,6 +10,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from pipelines.evaluation import leaks
 from pipelines.params import Params
 from pipelines.report.analysis import (
     answer,
@@ -43,7 +44,7 @@ def publish(params: Params, root: Path) -> list[Cell]:
     Raises:
         VSRError: a result is damaged.
     """
-    cells = load(root / "results")
+    cells = leaks.marked(load(root / "results"), params, root)
     with atomic_folder(root / "report") as out:
         write(params, cells, out, versions(), player.read(root))
     return cells

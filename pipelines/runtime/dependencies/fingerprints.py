@@ -16,8 +16,9 @@ from pathlib import Path
 import filelock
 
 from pipelines import params
+from pipelines.params import inheritance
 from pipelines.runtime.dependencies import code_deps, imports
-from pipelines.support import atomic, checkout
+from pipelines.support import atomic, checkout, user_code
 from pipelines.support.errors import VSRError
 
 STAGE = "code"
@@ -45,6 +46,8 @@ def of(path: Path, root: Path) -> dict[str, str]:
         FileNotFoundError: there is no such network, stage, recipe or profile.
         VSRError: a file is not valid Python.
     """
+    if declared := _declared(path, root):
+        return declared
     return _hashed(_files(path, root), root) | _inherited(root, path).get(path, {})
 
 
@@ -69,6 +72,63 @@ def _files(path: Path, root: Path) -> dict[str, Path]:
     return code_deps.of_modules(modules, checkout.CODE)
 
 
+def _classes(root: Path) -> dict[str, str]:
+    """The `class` of each method whose profiles name one."""
+    if not (root / params.FILES["methods"]).is_file():
+        return {}
+    return {
+        method: profile.network.class_
+        for method, profiles in params.load(root / "params.yaml").methods.items()
+        for profile in profiles.values()
+        if profile.network
+    }
+
+
+def _has_file(network: str, root: Path) -> bool:
+    """Whether a module of `models`, or a file of the user that registers it, has a network's name."""
+    own = root / checkout.NETWORKS / f"{network}.py"
+    registers = own.is_file() and b"\n@register(" in own.read_bytes()
+    return registers or (checkout.CODE / "models" / own.name).is_file()
+
+
+def _declared(path: Path, root: Path) -> dict[str, str] | None:
+    """The fingerprint of a network whose class a profile names; None for any other path.
+
+    It covers the adapter, and either the class's file with the files that it imports, or all of its
+    installed package.
+    """
+    if path.parent != NETWORKS or _has_file(path.stem, root):
+        return None
+    if (reference := _classes(root).get(path.stem)) is None:
+        return None
+    place, _ = user_code.split(reference)
+    fingerprint = _hashed(code_deps.of_network("backbones.adapter", checkout.CODE), root)
+    # DVC tracks only a profile's own keys, but it may use the `network` of the first.
+    first, *_ = inheritance.networks_of(root / params.FILES["methods"], path.stem)
+    fingerprint[params.FILES["methods"].as_posix()] = first.model_dump_json(include={"network"})
+    with suppress(VSRError):  # a missing or broken file stops only the stages that import it
+        if file := user_code.file_of(place, root):
+            for module, source in sorted(user_code.Repository(file).files.items()):
+                fingerprint[module] = imports.analyse(module, source).digest
+        else:
+            digests = "".join(map(_digest, user_code.installed_files(place)))
+            fingerprint[place] = hashlib.sha256(digests.encode()).hexdigest()
+    return fingerprint
+
+
+def _content_or_draft(path: Path, root: Path) -> bytes:
+    """`content`, or an empty fingerprint for a user's network that is not valid Python.
+
+    Such a draft stops only the stages that use it.
+    """
+    try:
+        return content(path, root)
+    except VSRError:
+        if path.parent == NETWORKS and (root / checkout.NETWORKS / f"{path.stem}.py").is_file():
+            return _encoded({})
+        raise
+
+
 def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
     """The degradation modules that each recipe and profile uses, by the path of its fingerprint."""
     if not (root / params.FILES["recipes"]).is_file():
@@ -86,7 +146,7 @@ def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
 
 
 def _inherited(root: Path, only: Path | None = None) -> dict[Path, dict[str, str]]:
-    """The hash of each training recipe that inherits keys, by the path of its fingerprint.
+    """The hash of each training recipe that may inherit keys, by the path of its fingerprint.
 
     DVC tracks only the keys that a recipe writes out. `only` skips the work for another kind of path.
     """
@@ -98,7 +158,8 @@ def _inherited(root: Path, only: Path | None = None) -> dict[Path, dict[str, str
         }
         for method, profiles in params.load(root / "params.yaml").methods.items()
         for name, profile in profiles.items()
-        if profile.training and profile.training.inherits
+        if profile.training
+        and (profile.training.inherits or profile.training.within_shots is not None)
     }
 
 
@@ -147,6 +208,8 @@ def _cached(path: Path, root: Path) -> dict[str, str]:
 
     A stage needs each fingerprint three times.
     """
+    if declared := _declared(path, root):
+        return declared
     inherited = _inherited(root, path).get(path, {})
     with suppress(KeyError, OSError):
         contents, fingerprint = _checked[root / path]
@@ -173,7 +236,7 @@ def write(root: Path) -> list[Path]:
             is named like a module of `models`.
     """
     imports.recall(root / _ANALYSES)
-    wanted = {path: content(path, root) for path in _paths(root)}
+    wanted = {path: _content_or_draft(path, root) for path in _paths(root)}
     modules_by_path = _degradation_modules(root)
     contents = {
         modules: _hashed(code_deps.of_modules(modules, checkout.CODE), root)
@@ -206,8 +269,17 @@ def _paths(root: Path) -> Iterator[Path]:
     Every module of `models` gets one, since asking which of them are networks would import torch.
     """
     own = _modules(root / checkout.NETWORKS)
+    classes = _classes(root)
+    for name in classes:
+        if _has_file(name, root):
+            raise VSRError(
+                f"{params.FILES['methods']}: {name} is a registered network, and cannot have the "
+                "key `network`: give the method another name."
+            )
+        yield NETWORKS / f"{name}.json"
+    named = {Path(user_code.split(reference)[0]).stem for reference in classes.values()}
     for name in own:
-        if imports.file_of(f"models.{name}", checkout.CODE):
+        if name not in named and imports.file_of(f"models.{name}", checkout.CODE):
             raise VSRError(
                 f"{checkout.NETWORKS / name}.py is named like a module of vsr's `models`: "
                 "give it and its network another name."

@@ -148,7 +148,10 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             networks.create(PIPELINE, **entry.options)
             pretrained.of_start(entry)
         elif entry.weights:
-            weights.checkpoint(entry.weights, entry.sha256)
+            path = weights.checkpoint(entry.weights, entry.sha256)
+            if isinstance(entry, params.Baseline) and weights.is_path(entry.weights):
+                profile = loaded.methods[entry.method][entry.profile]
+                networks.load_as(path, entry.method, profile.arguments)
 
 
 if __name__ == "__main__":

@@ -2,30 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import TypeVar
 
+from pipelines.clips import fit
 from pipelines.clips.store import Clip, Store
 from pipelines.support.errors import VSRError
+from pipelines.support.notes import Note, listed
 
 T = TypeVar("T")
 
+Cuts = Mapping[str, Sequence[int]]
+"""The first HR frame after each scene cut, by the names of the clips that have cuts."""
+
 MOST_HELD_OUT = 8
-_NAMED = 20
-"""The maximum number of clips that a message lists by name."""
 
 
 @dataclass(frozen=True)
 class ClipSet:
     """The `clips` that training crops are drawn from, and those `held_out` for validation.
 
-    `notes` are for the model card, and name the clips that are not trained on.
+    `notes` are for the model card, and name the clips that are not trained on. `shots` are the
+    runs of frames in `clips` that a crop may lie in.
     """
 
     clips: list[Clip]
     held_out: list[Clip]
-    notes: list[str]
+    notes: list[Note]
+    shots: list[tuple[Clip, range]] = field(default_factory=list)
 
 
 def clip_set(
@@ -35,6 +41,7 @@ def clip_set(
     frames: int,
     setting: str | None = None,
     hold_out: bool = False,
+    cuts: Cuts | None = None,
 ) -> ClipSet:
     """Choose a split's training and held-out clips, omitting any too short or small for a crop.
 
@@ -43,15 +50,21 @@ def clip_set(
         setting: where `side` comes from, for messages; by default `crop`.
         hold_out: if the store has no validation split, hold out a quarter of the clips, evenly
             spaced, and at most `MOST_HELD_OUT`.
+        cuts: where clips are divided into shots.
 
     Raises:
         VSRError: no clip is left to train on.
     """
     clips = store.split(split)
+    shots = {clip.name: _shots(clip, (cuts or {}).get(clip.name, ()), frames) for clip in clips}
+    too_brief = f"has no shot of `clip_length` {frames} frames"
     faults = {
         clip.name: fault
         for clip in clips
-        if (fault := _fault(clip, side, frames, setting or f"`crop` {side}"))
+        if (
+            fault := _fault(clip, side, frames, setting or f"`crop` {side}")
+            or (None if shots[clip.name] else too_brief)
+        )
     }
     clips = [clip for clip in clips if clip.name not in faults]
     if not clips:
@@ -59,9 +72,9 @@ def clip_set(
             f"no {split} clip of {store.path} fits a crop ({listed(faults)}): lower that setting, "
             "or add larger clips."
         )
-    notes = [f"left out of the training: {listed(faults)}"] if faults else []
+    notes = [Note(f"left out of the training: {listed(faults)}", "warning")] if faults else []
     if not hold_out or any(clip.attributes.split == "validation" for clip in store.clips.values()):
-        return ClipSet(clips, [], notes)
+        return ClipSet(clips, [], notes, [shot for clip in clips for shot in shots[clip.name]])
     if len(clips) == 1:
         raise VSRError(
             f"`keep: best` and `patience` choose by held-out clips, and {store.path} has one "
@@ -70,21 +83,24 @@ def clip_set(
         )
     count = min(MOST_HELD_OUT, max(1, len(clips) // 4))
     held_out = {clip.name: clip for clip in evenly_spaced(clips, count)}
-    notes.append(f"held out for validation: {', '.join(held_out)}")
+    notes.append(Note(f"held out for validation: {', '.join(held_out)}"))
+    clips = [clip for clip in clips if clip.name not in held_out]
     return ClipSet(
-        [clip for clip in clips if clip.name not in held_out], list(held_out.values()), notes
+        clips, list(held_out.values()), notes, [shot for clip in clips for shot in shots[clip.name]]
     )
+
+
+def _shots(clip: Clip, cuts: Sequence[int], frames: int) -> list[tuple[Clip, range]]:
+    """Divide an HR or LR clip at cuts between HR frames; keep the shots of at least `frames`."""
+    first, factor = fit.spanned(clip).start, fit.time_factor(clip)
+    starts = (min(clip.frames, max(0, -((first - cut) // factor))) for cut in cuts)
+    bounds = pairwise((0, *starts, clip.frames))
+    return [(clip, range(start, stop)) for start, stop in bounds if stop - start >= frames]
 
 
 def evenly_spaced(items: Sequence[T], count: int) -> list[T]:
     """Pick `count` evenly spaced items: the middle one of each of `count` equal parts."""
     return [items[(2 * index + 1) * len(items) // (2 * count)] for index in range(count)]
-
-
-def listed(faults: dict[str, str]) -> str:
-    """Format clips and their faults for a message: "clip 'a' has …; clip 'b' is …"."""
-    named = "; ".join(f"clip {name!r} {fault}" for name, fault in list(faults.items())[:_NAMED])
-    return named + (f"; and {len(faults) - _NAMED} more" if len(faults) > _NAMED else "")
 
 
 def _fault(clip: Clip, side: int, frames: int, setting: str) -> str | None:

@@ -19,7 +19,7 @@ from pipelines.clips.store import Clip, Store
 from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS, Kind
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.clip_sets import clip_set
+from pipelines.training.batches.clip_sets import Cuts, clip_set
 from pipelines.training.batches.prefetch import Batch, send
 from pipelines.training.batches.prefetch import to_device as to_device
 
@@ -118,18 +118,18 @@ class Window:
 
 
 class _WindowSampler:
-    """Draws square crops of `clip_length` frames, uniformly over the start frames of all clips."""
+    """Draws square crops of `clip_length` frames, uniformly over the start frames of all shots."""
 
-    def __init__(self, clips: Sequence[Clip], clip_length: int) -> None:
-        self._clips, self._length = clips, clip_length
-        # The cumulative number of possible start frames, clip by clip.
-        self._ends = np.cumsum([clip.frames - clip_length + 1 for clip in clips])
+    def __init__(self, shots: Sequence[tuple[Clip, range]], clip_length: int) -> None:
+        self._shots, self._length = shots, clip_length
+        # The cumulative number of possible start frames, shot by shot.
+        self._ends = np.cumsum([len(shot) - clip_length + 1 for _, shot in shots])
 
     def draw(self, rng: np.random.Generator, side: int) -> Window:
         position = int(rng.integers(0, self._ends[-1]))
         index = int(np.searchsorted(self._ends, position, side="right"))
-        clip = self._clips[index]
-        first = position - (int(self._ends[index - 1]) if index else 0)
+        clip, shot = self._shots[index]
+        first = shot.start + position - (int(self._ends[index - 1]) if index else 0)
         top, left = (
             int(rng.integers(0, length - side + 1))
             for length in (clip.attributes.height, clip.attributes.width)
@@ -150,7 +150,7 @@ class PairCrops:
         seed: seed of all draws.
         priors: stores of priors of the LR frames, by their kinds (`pipelines.priors.kinds`).
         flips: whether to flip and transpose crops at random.
-        hold_out: see `clip_set`, whose result is the attribute `clip_set`.
+        hold_out, cuts: see `clip_set`, whose result is the attribute `clip_set`.
 
     Raises:
         VSRError: the stores do not belong together, or as `clip_set`.
@@ -168,6 +168,7 @@ class PairCrops:
         priors: Mapping[str, Store] | None = None,
         flips: bool = True,
         hold_out: bool = False,
+        cuts: Cuts | None = None,
     ) -> None:
         self._flips = flips
         self._hr = hr
@@ -175,7 +176,7 @@ class PairCrops:
         self._crop = crop
         self._seed = seed
         self._priors = priors or {}
-        self.clip_set = clip_set(lr, split, crop, clip_length, hold_out=hold_out)
+        self.clip_set = clip_set(lr, split, crop, clip_length, hold_out=hold_out, cuts=cuts)
         clips = self.clip_set.clips
         self.scale, self.time_scale = common_scale(hr, clips, str(lr.path))
         for clip in clips:
@@ -183,7 +184,7 @@ class PairCrops:
                 check_prior(name, prior, lr, clip)
         if flips and "normals" in self._priors:
             _check_axes(self._priors["normals"])
-        self._sampler = _WindowSampler(clips, clip_length)
+        self._sampler = _WindowSampler(self.clip_set.shots, clip_length)
 
     def sample(self, step: int, index: int) -> Batch:
         """Return sample `index` of the global batch of `step`: a random LR/HR crop with priors.
@@ -219,7 +220,7 @@ class HRCrops:
 
     Args:
         hr: store with the column `rgb`.
-        split, clip_length, seed, flips, hold_out: as `PairCrops`.
+        split, clip_length, seed, flips, hold_out, cuts: as `PairCrops`.
         side: gives the side of a step's crops in pixels.
         largest: the largest side, and the setting it comes from, for error messages.
 
@@ -238,10 +239,11 @@ class HRCrops:
         largest: tuple[int, str],
         flips: bool = True,
         hold_out: bool = False,
+        cuts: Cuts | None = None,
     ) -> None:
         self._hr, self._seed, self._side, self._flips = hr, seed, side, flips
-        self.clip_set = clip_set(hr, split, largest[0], clip_length, largest[1], hold_out)
-        self._sampler = _WindowSampler(self.clip_set.clips, clip_length)
+        self.clip_set = clip_set(hr, split, largest[0], clip_length, largest[1], hold_out, cuts)
+        self._sampler = _WindowSampler(self.clip_set.shots, clip_length)
 
     def sample(self, step: int, index: int) -> tuple[str, Tensor]:
         """Return crop `index` of the global batch of `step`, as (clip name, frames).

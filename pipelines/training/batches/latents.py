@@ -22,6 +22,7 @@ from pipelines.clips.levels import to_planes, to_tensor
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
+from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.crops import CPU, Batch, Window, as_tensor, generator, stack
 from pipelines.training.batches.prefetch import send
 from pipelines.training.batches.samplers import Stored
@@ -105,7 +106,7 @@ class WithLatents(Stored):
     Crops are aligned to the grid of the latents.
 
     Args:
-        training, hr, lr, priors: as `Stored`.
+        training, hr, lr, priors, cuts: as `Stored`.
         latents: the store that `Sampler` made of `lr`.
         network: the network to train.
 
@@ -121,8 +122,9 @@ class WithLatents(Stored):
         priors: Mapping[str, Store],
         latents: Store,
         network: Network,
+        cuts: Cuts | None = None,
     ) -> None:
-        super().__init__(training, hr, lr, priors)
+        super().__init__(training, hr, lr, priors, cuts)
         if two_stages(network).stage != "decoder":
             raise VSRError(
                 "stored latents only train the decoder: choose a profile with `stage: decoder`, or "
@@ -135,8 +137,8 @@ class WithLatents(Stored):
             )
         self._latents = latents
         self._reduction = two_stages(network).reduction
-        self._clips = self._crops.clip_set.clips
-        self._ends = np.cumsum([clip.frames - training.clip_length + 1 for clip in self._clips])
+        self._shots = self._crops.clip_set.shots
+        self._ends = np.cumsum([len(shot) - training.clip_length + 1 for _, shot in self._shots])
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
         return send(stack(self._sample(step, index) for index in indices), device)
@@ -146,10 +148,10 @@ class WithLatents(Stored):
         side = self._training.crop
         cell = max(1, self._reduction // scale)  # LR pixels per latent
         rng = generator(self._training.seed, step, index)
-        clip = self._clips[
+        clip, shot = self._shots[
             int(np.searchsorted(self._ends, rng.integers(self._ends[-1]), side="right"))
         ]
-        first = int(rng.integers(clip.frames - self._training.clip_length + 1))
+        first = shot.start + int(rng.integers(len(shot) - self._training.clip_length + 1))
         top, left = (
             cell * int(rng.integers((whole - side) // cell + 1))
             for whole in (clip.attributes.height, clip.attributes.width)

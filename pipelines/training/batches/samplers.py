@@ -23,6 +23,7 @@ from pipelines.params import Bicubic, Range, Recipe, Training
 from pipelines.priors.kinds import KINDS, mirror_in_time
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
+from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.crops import (
     CPU,
     Batch,
@@ -87,7 +88,7 @@ class Stored:
 
     Args:
         training: the recipe.
-        hr, lr, priors: as `PairCrops`. The splits `train` and either `validation` or `test` must
+        hr, lr, priors, cuts: as `PairCrops`. The splits `train` and either `validation` or `test` must
             have clips.
 
     Raises:
@@ -95,7 +96,12 @@ class Stored:
     """
 
     def __init__(
-        self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store] | None = None
+        self,
+        training: Training,
+        hr: Store,
+        lr: Store,
+        priors: Mapping[str, Store] | None = None,
+        cuts: Cuts | None = None,
     ) -> None:
         self._hr = hr
         self._lr = lr
@@ -111,6 +117,7 @@ class Stored:
             priors=self._priors,
             flips=not training.upright,
             hold_out=training.selects,
+            cuts=cuts,
         )
         self.notes = self._crops.clip_set.notes
         clips = self._crops.clip_set.held_out or validation.clips(lr)
@@ -167,6 +174,7 @@ class Degraded:
     Args:
         training: the recipe, with a `degradation`.
         hr: store with clips in the splits `train` and either `validation` or `test`.
+        cuts: the scene cuts that no crop may span.
 
     Raises:
         VSRError: this machine lacks a program that the degradation needs, the degradation does not
@@ -174,7 +182,7 @@ class Degraded:
             ones.
     """
 
-    def __init__(self, training: Training, hr: Store) -> None:
+    def __init__(self, training: Training, hr: Store, cuts: Cuts | None = None) -> None:
         assert training.degradation is not None
         self._steps, self._training, self._hr = training.degradation, training, hr
         self._range = training.scales
@@ -195,6 +203,7 @@ class Degraded:
             side=self.side,
             flips=not training.upright,
             hold_out=training.selects,
+            cuts=cuts,
             largest=(side, f"`crop` {training.crop} at scale {high:g}"),
         )
         black = torch.zeros(frames, 3, side, side, dtype=torch.uint8)
@@ -365,15 +374,15 @@ class MetaTasks(Degraded):
     network adapts.
 
     Args:
-        training, hr: as `Degraded`.
+        training, hr, cuts: as `Degraded`.
 
     Raises:
         VSRError: as `Degraded`, or the degradation has no single integer scale that divides the LR
             crops.
     """
 
-    def __init__(self, training: Training, hr: Store) -> None:
-        super().__init__(training, hr)
+    def __init__(self, training: Training, hr: Store, cuts: Cuts | None = None) -> None:
+        super().__init__(training, hr, cuts)
         if (
             self.scale is None
             or self.scale != round(self.scale)
@@ -408,7 +417,13 @@ class MetaTasks(Degraded):
         return batch
 
 
-def source(training: Training, hr: Store, lr: Store | None, priors: Mapping[str, Store]) -> Source:
+def source(
+    training: Training,
+    hr: Store,
+    lr: Store | None,
+    priors: Mapping[str, Store],
+    cuts: Cuts | None = None,
+) -> Source:
     """Create the source of training clips for a recipe: `Stored`, `Degraded` or `MetaTasks`.
 
     Raises:
@@ -420,13 +435,13 @@ def source(training: Training, hr: Store, lr: Store | None, priors: Mapping[str,
                 "the recipe degrades HR clips in every step and cannot use stored LR clips or "
                 "priors: train without them, or remove `degradation` from the recipe."
             )
-        return MetaTasks(training, hr) if training.meta else Degraded(training, hr)
+        return MetaTasks(training, hr, cuts) if training.meta else Degraded(training, hr, cuts)
     if lr is None:
         raise VSRError(
             "there are no LR clips and the recipe has no `degradation`: add one, or train on a "
             "pair."
         )
-    return Stored(training, hr, lr, priors)
+    return Stored(training, hr, lr, priors, cuts)
 
 
 def _with_scale(steps: Recipe, scale: float) -> Recipe:

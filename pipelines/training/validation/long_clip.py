@@ -15,6 +15,7 @@ from models.backbones.chunked import ChunkedNetwork
 from models.backbones.framewise import FramewiseNetwork
 from pipelines.clips.levels import to_frame
 from pipelines.priors.kinds import KINDS
+from pipelines.support.notes import Note
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.samplers import mirrored
 from pipelines.training.restoration import Restoration
@@ -82,13 +83,13 @@ class LongClip:
         )
 
 
-def describe(loss: float) -> list[str]:
+def describe(loss: float) -> list[Note]:
     """Return a model-card note if a result of `LongClip.loss` exceeds `TOLERANCE`."""
     note = (
         f"the network diverges on long clips, losing {loss:.1f} dB within {FRAMES} frames: raise "
         "`clip_length`, or restore with a short `--window`"
     )
-    return [note] if loss > TOLERANCE else []
+    return [Note(note, "warning")] if loss > TOLERANCE else []
 
 
 def _is_recurrent(network: Network) -> bool:

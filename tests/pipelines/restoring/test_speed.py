@@ -117,6 +117,7 @@ class Spy(Network):
 
 def test_a_network_runs_in_the_chosen_precision() -> None:
     spy = Spy()
+    spy.allows_shortcuts = True
     for speed, expected in (
         (Speed(precision="bfloat16"), (torch.bfloat16, True)),
         (Speed(), (torch.float32, True)),

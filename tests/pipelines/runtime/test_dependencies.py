@@ -356,8 +356,9 @@ def test_the_networks_of_a_workspace_have_fingerprints(code: Path) -> None:
     assert affected(code, "networks/mine.py", "from .part import EDITED") == {"networks/mine"}
     assert affected(code, "networks/part.py", "MORE = 1") == {"networks/mine", "networks/part"}
     (code / "networks/part.py").write_text("def f(:\n")
-    with pytest.raises(VSRError, match=r"networks/part.py is not valid Python \(.*line 1\)"):
-        fingerprints.write(code)
+    assert fingerprints.NETWORKS / "mine.json" in fingerprints.write(code)  # others may run
+    with pytest.raises(VSRError, match="part.py is not valid Python"):
+        fingerprints.edited([fingerprints.NETWORKS / "mine.json"], code)
     (code / "networks/part.py").unlink()
     assert fingerprints.edited([fingerprints.NETWORKS / "mine.json"], code) == ["networks/part.py"]
     assert (

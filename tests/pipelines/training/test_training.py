@@ -512,6 +512,7 @@ def test_progress_is_printed_and_tracked() -> None:
     progress.log(1, {"loss": 3.0, "discriminator/loss/real": 5.0, "rate": 2.0, "waiting": 0.5})
     progress.log(2, {"loss": 1.0, "discriminator/loss/real": 7.0, "rate": 1.0, "waiting": 0.5})
     progress.validated(2, {"psnr": 30.0}, {"x": np.zeros((1, 1, 3), np.uint8)})
+    assert lines.pop().startswith("step 2/400  loss 1.00000  psnr 30.000")  # it may be the last
     for step in 398, 399, 400:
         progress.log(step, {"loss": 0.5, "waiting": 0.0})
     assert [[*points] for points in sent] == [[2], [398, 400]]

@@ -5,27 +5,32 @@ from __future__ import annotations
 import torch
 
 from models import Network
-from pipelines import networks
+from models.common.registry import is_foreign
+from pipelines import networks, weights
 from pipelines.degradations import recipes
 from pipelines.params import Params, Training, splits
 from pipelines.params.references import NO_PRIOR
+from pipelines.support import notes
 from pipelines.support.errors import VSRError
 from pipelines.training import objective
+from pipelines.training.preflight import rehearsal
 
 
 def check(loaded: Params, name: str) -> None:
     """Check that the network of an experiment can be created, and that its recipe and prior fit.
 
+    A foreign network is also rehearsed, and its warnings are printed.
+
     Raises:
         VSRError: an option is invalid, the discriminator or the prior is not one that the network
-            uses, or the weights of a loss or an encoder are missing.
+            uses, or the weights of a loss or an encoder are missing, or the rehearsal fails.
     """
     experiment = loaded.experiments[name]
     profile = loaded.methods[experiment.method][experiment.profile]
     training = experiment.training(profile)
     try:
         with torch.device("meta"):  # without memory for parameters
-            network = networks.restorer(networks.create(experiment.method, **profile.options))
+            network = networks.restorer(networks.create(experiment.method, **profile.arguments))
         if training is not None:
             _check_splits(loaded, experiment.corpus, training)
             check_discriminator(network, training)
@@ -36,8 +41,28 @@ def check(loaded: Params, name: str) -> None:
             raise VSRError(
                 f"{experiment.method} takes {needed}: set `prior` to a model that computes it."
             )
+        if training is not None and is_foreign(network) and not network.frozen:
+            notes.show(rehearsal.rehearse(_with_layers(loaded, name), training))
     except VSRError as error:
         raise VSRError(f"params.yaml: experiments.{name}: {error}") from error
+
+
+def _with_layers(loaded: Params, name: str) -> Network:
+    """Create an experiment's network; `image` gets the layers of the checkpoint that it starts from."""
+    experiment = loaded.experiments[name]
+    profile = loaded.methods[experiment.method][experiment.profile]
+    network = networks.create(experiment.method, **profile.arguments)
+    if network.state_dict() or not network.needs_weights:
+        return network
+    if experiment.start in loaded.experiments:
+        return _with_layers(loaded, experiment.start)
+    start = loaded.baselines.get(experiment.start) or loaded.starts.get(experiment.start)
+    if start is None or start.weights is None:
+        raise VSRError(
+            f"{network.name} is defined by a checkpoint: set `start` to a baseline with "
+            f"`method: {network.name}` and `weights`."
+        )
+    return networks.load(weights.checkpoint(start.weights, start.sha256), network.name)
 
 
 def _check_splits(loaded: Params, corpus: str, training: Training) -> None:

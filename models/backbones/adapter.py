@@ -1,0 +1,127 @@
+"""Makes a network of any `nn.Module` that restores images, windows of frames or clips."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from models.backbones.framewise import FramewiseNetwork
+from models.common.registry import Network, Options, construct
+
+PREFIX = "network."
+"""What an adapter puts before the names of its module's parameters."""
+
+
+class Adapter(Network):
+    """Runs the module `network`, unchanged, on clips or windows (N, T, 3, h, w) in [0, 1].
+
+    Attributes:
+        output: the index or key of the restored frames, if the module returns several values. By
+            default it is the only value of their shape.
+    """
+
+    wraps_foreign = True
+    allows_shortcuts = False
+    network: nn.Module
+    output: int | str | None = None
+
+    def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+        if state.keys() & self.state_dict().keys():
+            return state
+        return {PREFIX + key: value for key, value in state.items()}
+
+    def forward(self, clip: Tensor) -> Tensor:
+        """Restore a clip to (N, T, 3, sh, sw), or a window to its middle frame (N, 3, sh, sw)."""
+        return self.run(clip)
+
+    def run(self, frames: Tensor) -> Tensor:
+        """Call the module, and return the restored frames among its results.
+
+        Raises:
+            ValueError: no result has the expected shape, or several have.
+        """
+        leading = frames.shape[:1] if self.window else frames.shape[:-3]
+        shape = (*leading, 3, *(round(self.scale * side) for side in frames.shape[-2:]))
+        results = self.network(frames.contiguous().clone())  # some normalise their input in place
+        if not isinstance(results, Mapping):
+            results = dict(enumerate(results if isinstance(results, list | tuple) else [results]))
+        tensors = {
+            key: value.squeeze(1) if self.window and value.ndim == 5 else value
+            for key, value in results.items()
+            if isinstance(value, Tensor)
+        }
+        fitting = [
+            value
+            for key, value in tensors.items()
+            if value.shape == shape and (len(results) == 1 or self.output in (None, key))
+        ]
+        if len(fitting) != 1:
+            found = ", ".join(
+                f"{key!r}: " * (len(results) > 1) + str(tuple(value.shape))
+                for key, value in tensors.items()
+            )
+            raise ValueError(
+                f"{type(self.network).__name__} turns {tuple(frames.shape)} into "
+                f"{found or 'no tensor'}, but `scale`, `takes` and `output` in its profile call "
+                f"for one tensor {shape}."
+            )
+        return fitting[0]
+
+
+class ImageAdapter(Adapter, FramewiseNetwork):
+    """Runs the module `network` on single frames (N, 3, h, w)."""
+
+    def forward(self, clip: Tensor) -> Tensor:
+        """See `FramewiseNetwork`. Only a training passes batches: some modules evaluate none."""
+        frames = clip.flatten(0, -4)
+        batches = [frames] if self.training else frames.split(1)
+        return torch.cat([self.restore(batch) for batch in batches]).unflatten(0, clip.shape[:-3])
+
+    def restore(self, frames: Tensor) -> Tensor:
+        return self.run(frames)
+
+
+class _Namespace(dict[str, Any]):
+    """An option that is a mapping. Its keys are attributes too, for classes that take `args`."""
+
+    def __getattr__(self, key: str) -> Any:
+        if key not in self:
+            raise AttributeError(f"the options have no key {key!r}")
+        return self[key]
+
+
+def adapt(name: str, constructor: Callable[..., Any], settings: Options) -> Adapter:
+    """Create a module, and the adapter that makes it the network `name`.
+
+    Args:
+        constructor: the module's class, or a function that returns the module.
+        settings: its `options`, and `scale`, `takes`, `frames`, `pad_to` and `output` as in a
+            profile's `network`. They become the options of the adapter, and name no code.
+
+    Raises:
+        ValueError: the module cannot be created.
+    """
+    options = {
+        key: _Namespace(value) if isinstance(value, dict) else value
+        for key, value in settings["options"].items()
+    }
+    module, _ = construct(name, constructor, options)
+    if not isinstance(module, nn.Module):
+        raise ValueError(
+            f"the `class` of {name} gives a {type(module).__name__}: name an nn.Module."
+        )
+    adapter = ImageAdapter() if settings["takes"] == "image" else Adapter()
+    adapter.name = name
+    adapter.options = settings
+    adapter.network = module
+    adapter.scale = settings["scale"]
+    adapter.pad_to = settings["pad_to"] or 1
+    adapter.output = settings["output"]
+    adapter.min_frames = settings["frames"] or 1
+    if settings["takes"] == "window":
+        adapter.window = adapter.min_frames
+        adapter.lookahead = adapter.window // 2
+    return adapter

@@ -1,0 +1,90 @@
+"""Names the test clips that a method was trained on, where the user's own footage is involved."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pipelines.clips.store import MANIFEST, Clip, Store
+from pipelines.evaluation.repeats import repeats
+from pipelines.params import Footage, Pairs, Params
+from pipelines.support.notes import Note, listed, show
+
+if TYPE_CHECKING:
+    from pipelines.results import Cell
+
+CAVEAT = "tested on clips that it was trained on"
+
+
+def marked(cells: list[Cell], loaded: Params, root: Path) -> list[Cell]:
+    """Add the notes of `Leaks`, and `CAVEAT`, to the results of a workspace; print each note once."""
+    leaks = Leaks(loaded, root / "data" / "hr")
+    found = [leaks.of(cell.method, cell.corpus) for cell in cells]
+    show(dict.fromkeys(note for notes in found for note in notes))
+    results = []
+    for cell, notes in zip(cells, found, strict=True):
+        caveats = {CAVEAT for note in notes if note.level == "warning"}
+        changes = {"notes": (*cell.notes, *map(str, notes)), "caveats": (*cell.caveats, *caveats)}
+        results.append(cell.model_copy(update=changes))
+    return results
+
+
+class Leaks:
+    """Finds the test clips that repeat training clips. It compares two corpora only once.
+
+    Args:
+        stores: the folder with the HR store of each corpus.
+    """
+
+    def __init__(self, loaded: Params, stores: Path) -> None:
+        self._loaded = loaded
+        self._stores = stores
+        self.between = functools.cache(self._between)
+
+    def of(self, method: str, tested: str) -> list[Note]:
+        """Return the notes of `between` for all that a method and its starts were trained on."""
+        corpora = dict.fromkeys(self._trained_on(method))
+        return [note for corpus in corpora for note in self.between(corpus, tested)]
+
+    def _between(self, trained: str, tested: str) -> list[Note]:
+        """A warning that names the repeated clips, if any; a plain note if a store is missing."""
+        test = self._loaded.tests.corpora.get(tested)
+        if test is None or not (_is_own(self._loaded, trained) or _is_own(self._loaded, tested)):
+            return []
+        paths = self._stores / trained, self._stores / tested
+        if not all((path / MANIFEST).is_file() for path in paths):
+            return [
+                Note(
+                    f"{tested} was not searched for training clips of {trained}, as data/hr lacks one"
+                )
+            ]
+        one, other = map(Store, paths)
+        # Footage without ground truth has no HR frames.
+        clips = [clip for clip in _clips(other, test.split) if "rgb" in other.columns(clip.name)]
+        found = repeats(one, _clips(one, "train"), other, clips)
+        pairs = listed({name: f"repeats {twin!r}" for name, twin in found.items()})
+        text = (
+            f"test clips of {tested} repeat training clips of {trained} ({pairs}), so scores may "
+            "be too high: remove one clip of each pair"
+        )
+        return [Note(text, "warning")] if found else []
+
+    def _trained_on(self, name: str) -> Iterator[str]:
+        if experiment := self._loaded.experiments.get(name):
+            if self._loaded.methods[experiment.method][experiment.profile].training:
+                yield experiment.corpus
+            yield from self._trained_on(experiment.start)
+        elif join := self._loaded.joins.get(name):
+            yield from (*self._trained_on(join.first), *self._trained_on(join.second))
+        elif latents := self._loaded.latents.get(name):
+            yield from self._trained_on(latents.start)
+
+
+def _is_own(loaded: Params, corpus: str) -> bool:
+    return isinstance(loaded.corpora[corpus], Footage | Pairs)
+
+
+def _clips(store: Store, split: str) -> list[Clip]:
+    return [clip for clip in store.clips.values() if clip.attributes.split == split]

@@ -1,0 +1,38 @@
+"""Notes for the terminal, model cards and the report."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+from typing import Literal, Self
+
+Level = Literal["info", "warning"]
+
+_NAMED = 20
+"""The maximum number of clips that a message lists by name."""
+
+
+class Note(str):
+    """A sentence without its full stop, and its `level`. Model cards store it as plain text."""
+
+    level: Level
+
+    def __new__(cls, text: str, level: Level = "info") -> Self:
+        note = super().__new__(cls, text)
+        note.level = level
+        return note
+
+
+def show(notes: Iterable[Note]) -> None:
+    """Print notes; warnings are marked as such, and go to standard error."""
+    for note in notes:
+        if note.level == "warning":
+            print(f"warning: {note}.", file=sys.stderr, flush=True)
+        else:
+            print(f"{note}.", flush=True)
+
+
+def listed(faults: dict[str, str]) -> str:
+    """Format clips and their faults for a message: "clip 'a' has …; clip 'b' is …"."""
+    named = "; ".join(f"clip {name!r} {fault}" for name, fault in list(faults.items())[:_NAMED])
+    return named + (f"; and {len(faults) - _NAMED} more" if len(faults) > _NAMED else "")

@@ -1,0 +1,40 @@
+"""Finds the scene cuts in the training clips of the user's own footage.
+
+Published and generated corpora are taken as they are.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from pipelines.clips.store import Store
+from pipelines.diagnosis.cuts import cuts, thinned
+from pipelines.params import Footage, Pairs, Params, Training
+from pipelines.support.notes import Note, listed
+from pipelines.training.batches.clip_sets import Cuts
+
+
+def cuts_to_avoid(
+    loaded: Params, corpus: str, training: Training, stores: Path
+) -> tuple[Cuts, list[Note]]:
+    """Return the cuts that a training's samples must not span, and a note if there are any cuts.
+
+    Args:
+        stores: the folder with the HR store of each corpus.
+    """
+    is_own = isinstance(loaded.corpora[corpus], Footage | Pairs)
+    if training.clip_length == 1 or training.within_shots is False or not is_own:
+        return {}, []
+    store = Store(stores / corpus)
+    found = {
+        clip.name: starts
+        for clip in store.split("train")
+        if (starts := cuts(map(thinned, store.frames(clip.name))))
+    }
+    if not found:
+        return {}, []
+    counts = listed({name: f"has {len(starts)}" for name, starts in found.items()})
+    if training.within_shots:
+        return found, [Note(f"its samples avoid the scene cuts ({counts})")]
+    advice = "set `within_shots: true` in the recipe"
+    return {}, [Note(f"some samples span scene cuts ({counts}): {advice}", "warning")]

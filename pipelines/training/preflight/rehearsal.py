@@ -1,0 +1,225 @@
+"""Takes a foreign network through all that the stages will do with it, on a few random frames."""
+
+from __future__ import annotations
+
+import re
+import tempfile
+import warnings
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import torch
+from torch import Tensor
+
+import models
+from models import Network
+from models.common import foreign
+from pipelines import params
+from pipelines.params import Training
+from pipelines.priors import kinds
+from pipelines.restoring.runners import prepared
+from pipelines.restoring.speed import PLAIN
+from pipelines.support.errors import VSRError
+from pipelines.support.notes import Note
+from pipelines.training.batches.microbatches import is_out_of_memory
+from pipelines.training.memory import Shapes
+from pipelines.training.restoration import Restoration
+
+Shape = tuple[int, int, int]
+"""The number, height and width of LR frames."""
+
+SIDE = 64
+"""The side of the LR frames if no recipe sets it. Most sizes of attention windows divide it."""
+
+_L1 = params.L1.model_validate({"kind": "l1", "weight": 1})
+
+
+def rehearse(network: Network, training: Training) -> list[Note]:
+    """Train a network for one step, save and load it, and restore with it. Its weights change.
+
+    Returns:
+        Warnings, such as that the network fails on frames of other sizes than the recipe's.
+
+    Raises:
+        VSRError: a part fails. The message has the user's file and line, and the shapes.
+    """
+    shape = training.clip_length * (1 + training.mirror), training.crop, training.crop
+    try:
+        with torch.random.fork_rng(devices=[]):
+            if any(parameter.requires_grad for parameter in network.parameters()):
+                _step(network, training)
+            with (
+                tempfile.TemporaryDirectory() as folder,
+                _failing(network, "to be saved and loaded"),
+            ):
+                models.save(network, file := Path(folder) / "model.safetensors")
+                loaded = models.load(file)
+            before, after = (_restored(each, shape) for each in (network, loaded))
+            same = before.allclose(after, atol=1 / 255, equal_nan=True)
+    except VSRError as error:
+        if _lacks_hardware(error):
+            return [Note(f"this machine cannot try the network: {error}".rstrip("."), "warning")]
+        raise
+    differs = (
+        f"{network.name} gives other frames after it is saved and loaded: keep all that it draws "
+        "or learns in parameters, or with `register_buffer`"
+    )
+    faults = [None if same else differs, _fault_at_other_shapes(loaded, training)]
+    return [Note(fault, "warning") for fault in faults if fault]
+
+
+def any_recipe(network: Network, clip: Shape) -> Training:
+    """Return a recipe with which to rehearse a network that has none, on a part of a clip."""
+    frames, *sides = clip
+    return Training(
+        iterations=1,
+        batch=2,
+        crop=min(SIDE, *sides),
+        clip_length=network.window
+        or max(network.min_frames, 1 if network.causal else min(frames, 7)),
+        rate=1e-4,
+        final_rate=1e-4,
+        optimiser=params.Optimiser(kind="adam", betas=(0.9, 0.99), decay=0),
+        losses=[_L1],
+        precision="float32",
+        validate_every=1,
+        seed=0,
+        ema=None,
+        clip_gradients=None,
+        initial="default",
+        mirror=False,
+        recompute=False,
+    )
+
+
+def check_shapes(network: Network, training: Training, shapes: Iterable[Shape]) -> None:
+    """Check that a network restores clips of these shapes, unless it seems to take any.
+
+    Raises:
+        VSRError: it fails on one, as in `rehearse`.
+    """
+    if _fault_at_other_shapes(network, training):
+        longest = training.clip_length + 1
+        try:
+            for shape in sorted({(min(frames, longest), *size) for frames, *size in shapes}):
+                _restored(network, shape)
+        except VSRError as error:
+            if not _lacks_hardware(error):
+                raise
+
+
+def _fault_at_other_shapes(network: Network, training: Training) -> str | None:
+    """The error message for a clip with another length than in training and odd sides, if any."""
+    side = training.crop | 1
+    try:
+        _restored(network, (training.clip_length + 1, side + 2, side + 4))
+    except VSRError as error:
+        return str(error).rstrip(".")
+    return None
+
+
+def _step(network: Network, training: Training) -> None:
+    """Take a step of the recipe in float32, without the losses that need other networks."""
+    losses = [
+        loss
+        for loss in training.losses
+        if not isinstance(loss, params.Perceptual | params.Adversarial)
+    ]
+    training = training.model_copy(
+        update={"losses": losses or [_L1], "compile": False, "precision": "float32", "meta": None}
+    )
+    source = Shapes(network, training)
+    task = Restoration(network, training, source)
+    batch = {
+        name: torch.rand(min(2, training.batch), *sample.shape[1:], device=_device())
+        for name, sample in source.batch(0, [0], torch.device("meta")).items()
+    }
+    learner = task.learners[0]
+    with (
+        _failing(
+            network,
+            f"in a training step on {tuple(batch['lr'].shape)}",
+            "correct the network or its profile",
+        ),
+        _traced(),
+    ):
+        learner.begin(training, _device())
+        learner.enable_gradients(0)
+        with network.register_forward_hook(_check_output, with_kwargs=True):
+            learner.update(task.loss(learner.name, batch), 0)
+
+
+def _restored(network: Network, shape: tuple[int, ...]) -> Tensor:
+    """Restore a random clip of a `Shape`, the same in every call."""
+    frames, height, width = shape
+    frames = network.window or max(frames, network.min_frames)
+    torch.manual_seed(0)
+    clip, *planes = (
+        torch.rand(1, frames, channels, height, width, device=_device())
+        for channels in (3, *(kinds.get(name).channels for name in network.priors))
+    )
+    with (
+        _failing(network, f"on {frames} frames of {width}x{height}", foreign.PADDING),
+        torch.no_grad(),
+    ):
+        prepared(network, _device(), PLAIN, mirrored=False, tiled=False)
+        restored = network(clip, **dict(zip(network.priors, planes, strict=True)))
+        _check_output(network, (clip,), {}, restored)
+    return restored
+
+
+def _check_output(
+    network: Network, inputs: tuple[Tensor, ...], keywords: dict[str, Shape], restored: object
+) -> None:
+    """A forward hook that raises `ValueError` unless the output has the shape that is declared."""
+    samples, frames, _, *sides = inputs[0].shape
+    size = keywords.get("size") or [round(network.scale * side) for side in sides]
+    expected = (samples, *([] if network.window else [network.output_frames(frames)]), 3, *size)
+    found = (
+        tuple(restored.shape) if isinstance(restored, Tensor) else f"a {type(restored).__name__}"
+    )
+    if found != expected:
+        code = type(network).forward.__code__
+        raise ValueError(
+            f"`forward` returns {found}, but its `scale` of {network.scale:g} calls for a tensor "
+            f"{expected} ({code.co_filename}, line {code.co_firstlineno})"
+        )
+
+
+@contextmanager
+def _traced() -> Iterator[None]:
+    """Add to an error of the backward pass the line of the forward pass that caused it."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        try:
+            with torch.autograd.set_detect_anomaly(True, check_nan=False):
+                yield
+        except RuntimeError as error:
+            text = "".join(str(warning.message) for warning in caught).partition(__file__)[2]
+            for file, line in reversed(re.findall(r'File "(.+)", line (\d+)', text)):
+                if foreign.is_foreign_file(file):
+                    cause = str(error).partition(". Hint")[0]
+                    raise RuntimeError(f"{cause} ({file}, line {line})") from error
+            raise
+
+
+@contextmanager
+def _failing(network: Network, when: str, remedy: str = "correct that") -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:  # foreign code raises anything
+        raise VSRError(
+            f"{network.name} fails {when}: {foreign.explain(error)}; {remedy}."
+        ) from error
+
+
+def _device() -> torch.device:
+    return torch.device("cuda" if torch.cuda.is_available() else "cpu")
+
+
+def _lacks_hardware(error: VSRError) -> bool:
+    """Whether the cause is this machine, which may be a cluster's head without a GPU."""
+    cause = error.__cause__
+    needs_gpu = _device().type == "cpu" and re.search(r"\b(CUDA|NVIDIA)\b", str(cause))
+    return isinstance(cause, Exception) and bool(needs_gpu or is_out_of_memory(cause))

@@ -19,7 +19,7 @@ class BasicVSRDCGU(BasicVSRFeatures, AnyScaleNetwork):
     Args:
         channels: width of the propagated features.
         blocks: residual blocks per direction.
-        hidden, neighbours, patch, context, points, gate, gps, range_filter: see
+        hidden, neighbours, patch, context, points, gate, gps, range_filter, search, clip_cell: see
             `models.heads.dcgu.DCGU`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
@@ -30,6 +30,9 @@ class BasicVSRDCGU(BasicVSRFeatures, AnyScaleNetwork):
     Raises:
         ValueError: an option has an invalid value.
     """
+
+    added_options = {"search": "product", "clip_cell": False}
+    adjustable = ("clip_cell",)
 
     def __init__(
         self,
@@ -47,10 +50,16 @@ class BasicVSRDCGU(BasicVSRFeatures, AnyScaleNetwork):
         flow: str = "own",
         lps: bool | None = None,
         tbfm: bool | None = None,
+        search: str = "product",
+        clip_cell: bool = False,
     ) -> None:
         super().__init__(channels, blocks, flow)
         options = channels, hidden, neighbours, patch, context, points, gate, gps, range_filter
-        self.add_head(
-            DCGU(*options) if lps is None and tbfm is None else DCGUVersion1(*options, lps, tbfm),
-            base,
-        )
+        if lps is None and tbfm is None:
+            self.add_head(DCGU(*options, search, clip_cell), base)
+        elif search == "product" and not clip_cell:
+            self.add_head(DCGUVersion1(*options, lps, tbfm), base)
+        else:
+            raise ValueError(
+                "options 'lps' and 'tbfm' of dcgu exclude 'search' and 'clip_cell': remove one pair."
+            )

@@ -38,17 +38,21 @@ class BasicVSRPlusPlusDCGU(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
         blocks: residual blocks per propagation branch.
         outer_blocks: residual blocks of the feature extraction and of the reconstruction.
         groups: deformable groups; an even number that divides `2 * channels`.
-        hidden, neighbours, patch, context, points, gate, gps, range_filter: see
+        hidden, neighbours, patch, context, points, gate, gps, range_filter, search, clip_cell: see
             `models.heads.dcgu.DCGU`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
             "given" to take it as a prior.
         lps, tbfm: options of the first release. Either selects its head, see
             `models.heads.dcgu_version1`.
+        damping: see `BasicVSRPlusPlusFeatures`.
 
     Raises:
         ValueError: an option has an invalid value.
     """
+
+    added_options = {"search": "product", "clip_cell": False, "damping": 1.0}
+    adjustable = ("clip_cell", "damping")
 
     def __init__(
         self,
@@ -68,10 +72,17 @@ class BasicVSRPlusPlusDCGU(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
         flow: str = "own",
         lps: bool | None = None,
         tbfm: bool | None = None,
+        search: str = "product",
+        clip_cell: bool = False,
+        damping: float = 1.0,
     ) -> None:
-        super().__init__(channels, blocks, outer_blocks, groups, flow)
+        super().__init__(channels, blocks, outer_blocks, groups, flow, damping=damping)
         options = channels, hidden, neighbours, patch, context, points, gate, gps, range_filter
-        self.add_head(
-            DCGU(*options) if lps is None and tbfm is None else DCGUVersion1(*options, lps, tbfm),
-            base,
-        )
+        if lps is None and tbfm is None:
+            self.add_head(DCGU(*options, search, clip_cell), base)
+        elif search == "product" and not clip_cell:
+            self.add_head(DCGUVersion1(*options, lps, tbfm), base)
+        else:
+            raise ValueError(
+                "options 'lps' and 'tbfm' of dcgu exclude 'search' and 'clip_cell': remove one pair."
+            )

@@ -24,10 +24,14 @@ class BasicVSRPlusPlusLTE(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
             "given" to take it as a prior.
+        damping: see `BasicVSRPlusPlusFeatures`.
 
     Raises:
         ValueError: an option has an invalid value.
     """
+
+    added_options = {"damping": 1.0}
+    adjustable = ("damping",)
 
     def __init__(
         self,
@@ -39,6 +43,7 @@ class BasicVSRPlusPlusLTE(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
         clip_cell: bool = True,
         base: str = "bilinear",
         flow: str = "own",
+        damping: float = 1.0,
     ) -> None:
-        super().__init__(channels, blocks, outer_blocks, groups, flow)
+        super().__init__(channels, blocks, outer_blocks, groups, flow, damping=damping)
         self.add_head(LTE(channels, hidden, clip_cell), base)

@@ -355,7 +355,7 @@ basicvsr_metasr: &any_scale     # one network for all scales, starting from Basi
   published:
     training: &published_any_scale {<<: *basicvsr, degradation: &one_to_four [{op: bicubic, scale: {low: 1, high: 4}}]}
   vimeo:                        # clips of 7 frames, played forwards and backwards
-    training: {<<: *published_any_scale, clip_length: 7, mirror: true}
+    training: &vimeo_any_scale {<<: *published_any_scale, clip_length: 7, mirror: true}
   small:
     options: &small_head {channels: 16, blocks: 3, hidden: 32, base: bicubic, flow: dis}
     training: &small_any_scale
@@ -368,6 +368,12 @@ basicvsr_liif: *any_scale
 basicvsr_lte: *any_scale
 basicvsr_dcgu:
   <<: *any_scale
+  published:
+    options: &dcgu {search: cosine, clip_cell: true}
+    training: *published_any_scale
+  vimeo:
+    options: *dcgu
+    training: *vimeo_any_scale
   frozen:                       # a narrow head on a pretrained backbone that does not learn, in minutes on a CPU
     options: {hidden: 32, base: bicubic}
     training:
@@ -390,11 +396,11 @@ basicvsr_dcgu:
   small_context_bicubic:
     options: {<<: *small_head, context: bicubic}
     training: *small_any_scale
-basicvsr_plusplus_metasr: &any_scale_plusplus
+basicvsr_plusplus_liif: &any_scale_plusplus
   published:
     training: &published_any_scale_plusplus {<<: *basicvsr_plusplus, degradation: *one_to_four}
   vimeo:
-    training: {<<: *basicvsr_plusplus_vimeo, degradation: *one_to_four}
+    training: &vimeo_any_scale_plusplus {<<: *basicvsr_plusplus_vimeo, degradation: *one_to_four}
   small:
     options: {channels: 16, blocks: 1, outer_blocks: 1, groups: 2, hidden: 32, base: bicubic, flow: dis}
     training: *small_any_scale
@@ -408,39 +414,58 @@ basicvsr_plusplus_metasr: &any_scale_plusplus
       validate_every: 450
       validate_on: {frames: 5, crop: 32}
       degradation: *one_to_four
-basicvsr_plusplus_liif: *any_scale_plusplus
-basicvsr_plusplus_lte: *any_scale_plusplus
+basicvsr_plusplus_metasr: &claimed_heads
+  <<: *any_scale_plusplus
+  claims_v2:                    # the study claims_dcgu_v2; a crop has 100 patches, so DCGU hashes them into two chunks
+    options: &claims_head_v2 {<<: *claims_head, clip_cell: true, damping: 0.7}
+    training: &claims_any_scale_v2 {<<: *claims_any_scale, crop: 40, validate_on: {frames: 5, crop: 48}}
+basicvsr_plusplus_lte: *claimed_heads
 basicvsr_plusplus_dcgu:
   <<: *any_scale_plusplus
-  claims:                       # 3x3 neighbours, as Meta-SR and LTE have
+  published:
+    options: *dcgu
+    training: *published_any_scale_plusplus
+  vimeo:
+    options: *dcgu
+    training: *vimeo_any_scale_plusplus
+  claims_v2:
+    options: &claims_dcgu_v2 {<<: *claims_head_v2, neighbours: 9, search: cosine}
+    training: *claims_any_scale_v2
+  claims_v2_square:
+    options: {<<: *claims_dcgu_v2, points: square, gate: false, gps: false, range_filter: none}
+    training: *claims_any_scale_v2
+  claims_v2_bicubic:
+    options: {<<: *claims_dcgu_v2, context: bicubic}
+    training: *claims_any_scale_v2
+  claims:                       # 3x3 neighbours, as Meta-SR has
     options: &claims_dcgu {<<: *claims_head, neighbours: 9}
     training: *claims_any_scale
   claims_square:
     options: {<<: *claims_dcgu, points: square, gate: false, gps: false, range_filter: none}
     training: *claims_any_scale
   context_bicubic:              # DCGU, Table 4
-    options: {context: bicubic}
+    options: {<<: *dcgu, context: bicubic}
     training: *published_any_scale_plusplus
   context_metasr:
-    options: {context: metasr}
+    options: {<<: *dcgu, context: metasr}
     training: *published_any_scale_plusplus
   square:                       # Table 5: the points around the pixel alone; then with similarity, with the gate, and at predicted
-    options: {points: square, gate: false, gps: false, range_filter: none} # offsets. `published` also searches for points
+    options: {<<: *dcgu, points: square, gate: false, gps: false, range_filter: none} # offsets. `published` also searches for points
     training: *published_any_scale_plusplus
   lps:
-    options: {gate: false, gps: false}
+    options: {<<: *dcgu, gate: false, gps: false}
     training: *published_any_scale_plusplus
   lps_gate:
-    options: {gps: false}
+    options: {<<: *dcgu, gps: false}
     training: *published_any_scale_plusplus
   deformable:
-    options: {points: deformable, gate: false, gps: false}
+    options: {<<: *dcgu, points: deformable, gate: false, gps: false}
     training: *published_any_scale_plusplus
   spatial_filter:               # Table 6
-    options: {range_filter: none}
+    options: {<<: *dcgu, range_filter: none}
     training: *published_any_scale_plusplus
   distance:
-    options: {range_filter: distance}
+    options: {<<: *dcgu, range_filter: distance}
     training: *published_any_scale_plusplus
 
 safmn:                          # ICCV 2023; restores single frames, so it trains on larger batches of single frames

@@ -37,7 +37,7 @@ def test_an_effect_is_the_difference_of_the_mean_scores(file):
 def test_the_readme_has_each_verdict(paper, system):
     lines = (checkout.SHIPPED / "README.md").read_text().splitlines()
     (row,) = (line for line in lines if line.startswith(f"| {system} |"))
-    file = claims.RESULTS / f"claims_{paper}.csv"
+    file = claims._files()[claims.PAPERS.index(paper)]
     verdicts = {each.verdict for each in claims.findings(file)}
     assert all(verdict in row.split("|")[-2] for verdict in verdicts)
 

@@ -26,6 +26,7 @@ from pipelines.report.render.claims import markdown
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
+from pipelines.weights.catalogue import newest
 from pipelines.workspace import creation, studies, yaml_editor
 
 RESULTS = checkout.SHIPPED / "studies" / "results"
@@ -143,7 +144,12 @@ def _cell(
 
 
 def _files() -> list[Path]:
-    return [file for paper in PAPERS if (file := RESULTS / f"claims_{paper}.csv").is_file()]
+    """The scores of each paper's newest study."""
+    return [
+        RESULTS / f"{study}.csv"
+        for paper in PAPERS
+        for study in newest(file.stem for file in RESULTS.glob(f"claims_{paper}*.csv"))
+    ]
 
 
 def kept() -> list[claims.Finding]:

@@ -21,6 +21,9 @@ from models.common.warp import flow_warp
 BRANCHES = ("backward_1", "forward_1", "backward_2", "forward_2")
 """Propagation branches, in order. Each sees the features of all earlier branches."""
 
+UNDAMPED = 5
+"""The frames at the start of a branch that `damping` leaves alone: a short training's clip length."""
+
 
 class BasicVSRPlusPlusFeatures(RecurrentFeatures):
     """Features propagated through the clip four times, with second-order alignment to the two
@@ -37,6 +40,8 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
         flow: see `RecurrentFeatures.add_flow`.
         extraction_blocks: residual blocks of the feature extraction, if different from
             `outer_blocks`.
+        damping: in inference, a factor in (0, 1] on the aligned features after `UNDAMPED` frames. A
+            network that was trained on short clips has not learnt to forget, so its state grows.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -50,6 +55,7 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
         groups: int,
         flow: str,
         extraction_blocks: int | None = None,
+        damping: float = 1.0,
     ) -> None:
         super().__init__()
         extraction = outer_blocks if extraction_blocks is None else extraction_blocks
@@ -61,6 +67,11 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
             groups=groups,
         )
         check_positive("basicvsr_plusplus", extraction_blocks=extraction)
+        if type(damping) not in (int, float) or not 0 < damping <= 1:
+            raise ValueError(
+                f"option 'damping' of basicvsr_plusplus is {damping!r}: give a number above 0, at most 1."
+            )
+        self.damping = damping
         self.channels = channels
         self.add_flow(flow)
         self.feat_extract: nn.Module = ConvResidualBlocks(3, channels, extraction)
@@ -126,6 +137,8 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
                 state = self.deform_align[branch](
                     torch.cat([feature1, feature2], dim=1), condition, flow1, flow2
                 )
+            if self.damping < 1 and step >= UNDAMPED and not self.training:
+                state = state * self.damping
             state = state + self.backbone[branch](torch.cat([*features[t], state], dim=1))
             yield t, state
             feature1, feature2 = state, feature1

@@ -15,6 +15,9 @@ from typing import NamedTuple
 import torch
 from torch import Tensor
 
+MAX_TRAINED_SCALE = 4
+"""Largest scale in the published trainings of heads."""
+
 
 class Axis(NamedTuple):
     """Output pixels located by their near edge (Meta-SR, CVPR 2019, Eq. 3 and 4).
@@ -38,6 +41,28 @@ class Axis(NamedTuple):
         """
         lower, phase, offsets = _to(features, self.lower, self.phase, self.offsets)
         return Axis(lower, phase, offsets, self.step)
+
+    @property
+    def scale(self) -> float:
+        return len(self.offsets) / self.step
+
+
+def clip_cells(rows: Axis, columns: Axis) -> tuple[Axis, Axis, float]:
+    """Describe output pixels as no smaller than those at `MAX_TRAINED_SCALE`, with the same centres.
+
+    An MLP of offset and scale then need not extrapolate to a scale that it has never seen. LTE's
+    authors clamp the size of a pixel likewise.
+
+    Returns:
+        Both axes with the offsets of such pixels, which can be slightly negative, and the geometric
+        mean of the clamped scales.
+    """
+    scales = [min(along.scale, MAX_TRAINED_SCALE) for along in (rows, columns)]
+    rows, columns = (
+        along._replace(offsets=along.offsets + (1 / along.scale - 1 / scale) / 2)
+        for along, scale in zip((rows, columns), scales, strict=True)
+    )
+    return rows, columns, math.sqrt(math.prod(scales))
 
 
 class Neighbours(NamedTuple):

@@ -8,7 +8,7 @@ Eq. 2 to 7. The docstring of `DCGU` lists what the paper leaves open and how it 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import NamedTuple
 
@@ -22,7 +22,7 @@ from models.common.blocks import LeakyConv2d, full_precision, leaky_relu
 from models.common.registry import check_booleans, check_positive, unknown_name
 from models.common.resize import imresize_to
 from models.common.warp import flow_warp
-from models.heads.coordinates import Axis, axis
+from models.heads.coordinates import MAX_TRAINED_SCALE, Axis, axis, clip_cells
 from models.heads.deformable import DeformableSampling
 from models.heads.metasr import MetaSR
 from models.heads.mlp import MLP
@@ -38,12 +38,16 @@ from models.heads.patches import (
     pad_reflect,
     patch_of_pixels,
 )
-from models.heads.search import EMBEDDING, PatchSearch
+from models.heads.search import EMBEDDING, CosineSearch, HashedSearch, PatchSearch
 from models.heads.spatial_filter import SpatialFilter
 
 CONTEXTS = ("confidence", "bicubic", "metasr")
 POINTS = ("searched", "square", "deformable")
 RANGES = ("similarity", "distance", "none")
+SEARCHES = ("cosine", "product")
+
+MATCH_WEIGHT = 0.1
+"""The initial factor on the candidates of the search "cosine". At 0, the search gets no gradient."""
 
 SHARPNESS = 4.0
 """Factor on the cosine similarity of two embeddings before the softmax (an inverse temperature).
@@ -108,8 +112,7 @@ class DCGU(Head):
       large as the spatial filter. Features are reflected at the borders.
     - Global candidates: patches have 4x4 pixels, and each gets one match. The window is centred on
       the pixel at the same position within the matched patch. A global candidate has the filter tap
-      of the local candidate at the same position in the window, times a learnt factor that is 0 at
-      first.
+      of the local candidate at the same position in the window, times a learnt factor.
     - Similarity: the cosine of two embeddings with 16 channels, times 4. Both embedding layers
       start from the same weights. With a scaled dot product of independent embeddings, the initial
       matches are random, and short trainings that start from a single-scale network learn nothing.
@@ -140,6 +143,10 @@ class DCGU(Head):
         range_filter: what is added to the spatial filter: "similarity" as published, normalised
             over the remaining candidates; "distance", the negative distance between features and
             context; or "none" (Table 6).
+        search: "cosine" for `CosineSearch`, which new trainings should use; or "product" for
+            `PatchSearch`.
+        clip_cell: whether the head keeps its footprint beyond `MAX_TRAINED_SCALE`. The spatial
+            filters are then those of `clip_cells`, and the output layers are dilated.
 
     Raises:
         ValueError: an option has an invalid value, or excludes another.
@@ -156,14 +163,17 @@ class DCGU(Head):
         gate: bool,
         gps: bool,
         range_filter: str,
+        search: str = "product",
+        clip_cell: bool = False,
     ) -> None:
         super().__init__()
         check_positive("dcgu", channels=channels, hidden=hidden, neighbours=neighbours, patch=patch)
-        check_booleans("dcgu", gate=gate, gps=gps)
+        check_booleans("dcgu", gate=gate, gps=gps, clip_cell=clip_cell)
         for name, value, known in (
             ("context", context, CONTEXTS),
             ("points", points, POINTS),
             ("range_filter", range_filter, RANGES),
+            ("search", search, SEARCHES),
         ):
             if value not in known:
                 raise ValueError(unknown_name(f"{name} of dcgu", str(value), known))
@@ -194,6 +204,7 @@ class DCGU(Head):
             for j, k in enumerate(inner):
                 self.taps[k].append(neighbours + j)
         self.patch = patch
+        self.clip_cell = clip_cell
         self.neighbours = neighbours
         self.range_filter = range_filter
         self.filters = MLP(3, [hidden], neighbours * channels)
@@ -207,7 +218,7 @@ class DCGU(Head):
         if self.guided:
             self.key = nn.Linear(channels, EMBEDDING, bias=False)
             if context == "metasr":
-                self.enlarged = MetaSR(channels, hidden, EMBEDDING)
+                self.enlarged = MetaSR(channels, hidden, EMBEDDING, clip_cell)
             else:
                 self.query = nn.Linear(channels, EMBEDDING, bias=False)
                 with torch.no_grad():
@@ -222,10 +233,15 @@ class DCGU(Head):
         if gate:
             self.threshold = MLP(neighbours + gps * len(inner), [16], 1)
             nn.init.constant_(self.threshold.last.bias, math.log(0.02 / 0.98))
-        self.search = PatchSearch(channels, patch) if gps else None
-        if self.search is not None:
+        self.search: HashedSearch | None = None
+        self.match_weight: nn.Parameter | None = None
+        if gps and search == "cosine":
+            self.search = CosineSearch(channels)
+            self.match_weight = nn.Parameter(torch.tensor(MATCH_WEIGHT))
+        elif gps:
+            self.search = PatchSearch(channels, patch)
             self.search.tie()
-        self.match_weight = nn.Parameter(torch.zeros(())) if gps else None
+            self.match_weight = nn.Parameter(torch.zeros(()))
         self.offsets = DeformableSampling(side) if points == "deformable" else None
         self.delta = nn.Parameter(torch.zeros(())) if range_filter != "none" else None
 
@@ -284,12 +300,14 @@ class DCGU(Head):
         """The taps of the spatial filters for P sub-pixel offsets, (P,), and last the sum of all
         taps: (neighbours + 1, P, C).
         """
-        down = plan.rows.offsets[phases // len(plan.columns.offsets)]
-        right = plan.columns.offsets[phases % len(plan.columns.offsets)]
-        inputs = torch.stack([down, right, torch.full_like(down, 1 / plan.scale)], dim=1)
+        y, x = phases // len(plan.columns.offsets), phases % len(plan.columns.offsets)
+        axes = plan.rows, plan.columns
+        vertical, horizontal, scale = clip_cells(*axes) if self.clip_cell else (*axes, plan.scale)
+        down, right = vertical.offsets[y], horizontal.offsets[x]
+        inputs = torch.stack([down, right, torch.full_like(down, 1 / scale)], dim=1)
         rows, columns = (
-            _linear_taps(self.side, place, along)
-            for place, along in ((down, plan.rows), (right, plan.columns))
+            _linear_taps(self.side, along.offsets[index], along)
+            for index, along in zip((y, x), axes, strict=True)
         )
         linear = (rows[:, None] * columns).flatten(0, 1)
         filters = (
@@ -418,14 +436,17 @@ class DCGU(Head):
             assemble(parts, plan.row_groups, plan.column_groups, *plan.order)[None]
             for parts in filtered
         ]
-        return self._output(
-            join(hr, dim=0).permute(0, 3, 1, 2)
-        )  # channels-last in memory, as convolutions like it
+        # Channels-last in memory, as convolutions like it.
+        return self._output(join(hr, dim=0).permute(0, 3, 1, 2), plan)
 
-    def _output(self, hr: Tensor) -> tuple[Tensor, Tensor]:
+    def _output(self, hr: Tensor, plan: Plan) -> tuple[Tensor, Tensor]:
         """The residual of a frame and the state for the next one, from HR features (N, C, H, W)."""
         state = (hr.permute(0, 2, 3, 1) @ self._projections()[1].T).permute(0, 3, 1, 2)
-        return self.conv_last(self.conv_hr(hr)), state
+        spacing = [max(1, along.scale / MAX_TRAINED_SCALE) for along in (plan.rows, plan.columns)]
+        if not self.clip_cell or max(spacing) == 1:
+            return self.conv_last(self.conv_hr(hr)), state
+        hidden = leaky_relu(_dilated(self.conv_hr, hr, spacing))
+        return _dilated(self.conv_last, hidden, spacing), state
 
     def _chunks(self, group: PixelGroup, device: torch.device) -> Iterator[PixelGroup]:
         """Split a group into chunks of nearly equal size that fit into the cache or memory."""
@@ -481,7 +502,7 @@ class DCGU(Head):
             ]
         else:
             filtered = [filter_band(band) for band in bands]
-        return self._output(torch.cat(filtered, dim=2))
+        return self._output(torch.cat(filtered, dim=2), plan)
 
     def _hr_features(
         self,
@@ -573,6 +594,18 @@ def hard_gate(similarity: Tensor, threshold: Tensor) -> Tensor:
         return hard
     soft = similarity / (similarity + threshold)
     return hard + (soft - soft.detach())
+
+
+def _dilated(layer: nn.Conv2d, x: Tensor, spacing: Sequence[float]) -> Tensor:
+    """Apply a 3x3 convolution to (N, C, H, W) with its taps (down, right) pixels apart.
+
+    Taps between pixels are interpolated bilinearly.
+    """
+    out = x.new_zeros(())
+    for dilation in product(*(range(int(pixels), math.ceil(pixels) + 1) for pixels in spacing)):
+        share = math.prod(1 - abs(a - b) for a, b in zip(dilation, spacing, strict=True))
+        out = out + share * F.conv2d(x, layer.weight, layer.bias, 1, dilation, dilation)
+    return out
 
 
 def _linear_taps(side: int, offsets: Tensor, along: Axis) -> Tensor:

@@ -13,11 +13,9 @@ from torch import Tensor, nn
 
 from models.common.blocks import full_precision
 from models.common.registry import check_booleans, check_positive
+from models.heads.coordinates import MAX_TRAINED_SCALE
 from models.heads.implicit import LocalEnsemble
 from models.heads.mlp import MLP
-
-MAX_TRAINED_SCALE = 4
-"""Largest scale in the authors' training."""
 
 
 class LTE(LocalEnsemble):

@@ -17,8 +17,8 @@ from torch.nn import functional as F
 
 from models.backbones.any_scale import Head, Size
 from models.common.blocks import full_precision
-from models.common.registry import check_positive
-from models.heads.coordinates import Axis, axis, queries_per_chunk
+from models.common.registry import check_booleans, check_positive
+from models.heads.coordinates import Axis, axis, clip_cells, queries_per_chunk
 from models.heads.mlp import MLP
 
 
@@ -39,14 +39,19 @@ class MetaSR(Head):
         channels: width of the features.
         hidden: hidden units of the MLP.
         outputs: output channels; 3 for colours.
+        clip_cell: whether the MLP sees no scale beyond those of training, see `clip_cells`.
 
     Raises:
         ValueError: an option has an invalid value.
     """
 
-    def __init__(self, channels: int, hidden: int, outputs: int = 3) -> None:
+    def __init__(
+        self, channels: int, hidden: int, outputs: int = 3, clip_cell: bool = False
+    ) -> None:
         super().__init__()
         check_positive("metasr", channels=channels, hidden=hidden, outputs=outputs)
+        check_booleans("metasr", clip_cell=clip_cell)
+        self.clip_cell = clip_cell
         self.channels = channels
         self.outputs = outputs
         self.imnet = MLP(3, [hidden], 9 * channels * outputs)
@@ -59,6 +64,9 @@ class MetaSR(Head):
         height, width = features.shape[-2:]
         rows, columns = axis(height, size[0]).to(features), axis(width, size[1]).to(features)
         inverse = math.sqrt(height * width / (size[0] * size[1]))
+        if self.clip_cell:
+            rows, columns, scale = clip_cells(rows, columns)
+            inverse = 1 / scale
         # Use whichever needs less memory: a filter per offset, or the features filtered for each
         # hidden unit.
         if len(rows.offsets) * len(columns.offsets) * 9 * self.channels <= height * width * (

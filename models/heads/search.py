@@ -12,6 +12,7 @@ from functools import lru_cache
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
 EMBEDDING = 16
 """Channels of the embeddings by which patches and pixels are compared."""
@@ -25,32 +26,21 @@ HASHES = 32
 SEED = 0
 """Seed of the random directions. They are fixed, so that the search is deterministic."""
 
+SHARPNESS = 8.0
+"""Factor on the cosine similarity of two patches before the softmax."""
 
-class PatchSearch(nn.Module):
-    """Finds for every patch the other patch with the highest attention.
 
-    The paper leaves the sizes open. This implementation finds one patch (k = 1 in the paper),
-    embeds pixels by one shared linear layer, and sorts the patches by one round of hashing with up
-    to `HASHES` directions. If the last chunk is not full, it extends back into the previous one.
+class HashedSearch(nn.Module):
+    """Finds for every patch the other patch with the highest attention. A subclass defines `embeddings`.
 
-    Args:
-        channels: width of the features.
-        patch: side of a patch in pixels.
+    The paper leaves the sizes open. This implementation finds one patch (k = 1 in the paper), and
+    sorts the patches by one round of hashing with up to `HASHES` directions. If the last chunk is
+    not full, it extends back into the previous one.
     """
 
-    def __init__(self, channels: int, patch: int) -> None:
-        super().__init__()
-        self.embed = nn.Linear(channels, EMBEDDING)
-        self.phi = nn.Linear(patch * patch * EMBEDDING, EMBEDDING)
-        # A bias of the keys would add the same value to all scores of a query.
-        self.theta = nn.Linear(patch * patch * EMBEDDING, EMBEDDING, bias=False)
-
-    @torch.no_grad()
-    def tie(self) -> None:
-        """Give queries and keys the same weights, so that an untrained search finds similar patches."""
-        self.theta.weight.copy_(self.phi.weight)
-        self.phi.bias.zero_()
-        self.embed.bias.zero_()
+    def embeddings(self, patches: Tensor) -> tuple[Tensor, Tensor]:
+        """The queries and keys of patches (N, M, pixels, C), (N, M, D) each."""
+        raise NotImplementedError
 
     def arrange(self, patches: Tensor) -> tuple[Tensor, int]:
         """The order of patches (N, M, pixels, C) by their hashes, (N, M) int64, and the length of
@@ -68,8 +58,7 @@ class PatchSearch(nn.Module):
             The index of the match of every patch, (N, M) int64; a patch matches itself only if it
             is the only one. And the attention of the match within its chunk, (N, M) in (0, 1].
         """
-        embedded = self.embed(patches).flatten(2)
-        queries, keys = self.phi(embedded), self.theta(embedded)
+        queries, keys = self.embeddings(patches)
         count = patches.shape[1]
         order, size = self.arrange(patches.detach())
         chunks = -(-count // size)
@@ -90,6 +79,59 @@ class PatchSearch(nn.Module):
         return torch.zeros_like(matches).scatter(1, order, matches), torch.zeros_like(
             attention
         ).scatter(1, order, attention)
+
+
+class CosineSearch(HashedSearch):
+    """A search by the cosine similarity of patches, after the frame's mean patch is subtracted.
+
+    Features have a large common part. Without centring, it gives nearly all patches the same hash.
+    Queries and keys share one embedding, so a copy of a patch scores highest for any weights.
+
+    Args:
+        channels: width of the features.
+    """
+
+    def __init__(self, channels: int) -> None:
+        super().__init__()
+        self.embed = nn.Linear(channels, EMBEDDING, bias=False)
+        nn.init.orthogonal_(self.embed.weight)
+
+    def embeddings(self, patches: Tensor) -> tuple[Tensor, Tensor]:
+        # A large `eps` bounds the gradient on flat frames, whose centred patches are all zero.
+        keys = F.normalize(self.embed(patches).flatten(2), dim=-1, eps=1e-4)
+        return keys * (SHARPNESS * math.sqrt(EMBEDDING)), keys
+
+    def forward(self, patches: Tensor) -> tuple[Tensor, Tensor]:
+        return super().forward(patches - patches.mean(dim=1, keepdim=True))
+
+
+class PatchSearch(HashedSearch):
+    """A search by the dot product of two embeddings, which stored networks use.
+
+    The few keys with the largest norms attract most queries, so its matches are rarely similar.
+
+    Args:
+        channels: width of the features.
+        patch: side of a patch in pixels.
+    """
+
+    def __init__(self, channels: int, patch: int) -> None:
+        super().__init__()
+        self.embed = nn.Linear(channels, EMBEDDING)
+        self.phi = nn.Linear(patch * patch * EMBEDDING, EMBEDDING)
+        # A bias of the keys would add the same value to all scores of a query.
+        self.theta = nn.Linear(patch * patch * EMBEDDING, EMBEDDING, bias=False)
+
+    @torch.no_grad()
+    def tie(self) -> None:
+        """Give queries and keys the same weights."""
+        self.theta.weight.copy_(self.phi.weight)
+        self.phi.bias.zero_()
+        self.embed.bias.zero_()
+
+    def embeddings(self, patches: Tensor) -> tuple[Tensor, Tensor]:
+        embedded = self.embed(patches).flatten(2)
+        return self.phi(embedded), self.theta(embedded)
 
 
 def lsh(vectors: Tensor, count: int | None = None) -> Tensor:

@@ -20,6 +20,7 @@ RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
 PRETRAINED = {"benchmark", "published", "seven"}
 CLAIMS = {f"claims_{paper}" for paper in ("dcgu", "star", "dap", "ada_vsr", "rdg", "seem", "sdatc")}
+CLAIMS.add("claims_dcgu_v2")
 
 
 @pytest.fixture

@@ -290,7 +290,7 @@ def test_the_studies_of_a_paper_have_its_claims_with_its_figures(paper):
     table = pd.read_csv(Path(papers.__file__).with_name("published.csv"))
     rows = table[table.source.str.removeprefix("slides_") == paper.replace("_", "")]
     printed = set(zip(rows.table, rows.metric, rows.value, strict=True))
-    for study in studies.shipped().keys() & {paper, f"claims_{paper}"}:
+    for study in studies.shipped().keys() & {paper, f"claims_{paper}", f"claims_{paper}_v2"}:
         text = creation.params_of([study]).text
         loaded = yaml_editor.check(checkout.SHIPPED, {Path("params.yaml"): text})
         assert loaded.claims and (study == paper or costs.stages(loaded) <= 350)

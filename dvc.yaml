@@ -1,6 +1,7 @@
-# The stage graph. It iterates over the maps in params.yaml, so new entries there need no change here.
+# The stage graph. It iterates over the maps in params.yaml and in cells.json, which is generated from it, so new entries need no change here.
 
 vars:
+  - cells.json:graph
   - externals: {} # params.yaml need not have these keys
   - latents: {}
   - masks: {}
@@ -42,8 +43,10 @@ stages:
     desc: fingerprints of the code of every stage, network and recipe, without comments and docstrings
     cmd: python -m stages.preflight.code
     deps:
+      - cells.json
       - models
       - networks
+      - params.yaml
       - pipelines
       - recipes # each recipe and profile has the fingerprint of its degradation steps
       - stages
@@ -61,8 +64,22 @@ stages:
     deps:
       - recipes/methods.yaml
 
+  source:
+    foreach: ${graph.source}
+    do:
+      desc: checksum of the footage of ${key}
+      cmd: python -m stages.source --corpus ${key}
+      always_changed: true # DVC would walk the folder for each stage; an unchanged checksum makes nothing stale
+      params:
+        - corpora.${key}.source
+      deps:
+        - data/code/stages/source.json
+      outs:
+        - data/sources/${key}.json:
+            persist: true
+
   ingest:
-    foreach: ${corpora}
+    foreach: ${graph.ingest}
     do:
       desc: HR clips of the corpus ${key}
       cmd: python -m stages.ingest --corpus ${key}
@@ -78,7 +95,7 @@ stages:
         - data/truth/${key}
 
   given:
-    foreach: ${corpora}
+    foreach: ${graph.given}
     do:
       desc: the LR clips that come with the corpus ${key}, if it has pairs or no ground truth
       cmd: python -m stages.given --corpus ${key}
@@ -91,26 +108,25 @@ stages:
         - data/lr/${key}/given
 
   degrade:
-    matrix:
-      corpus: ${corpora}
-      degradation: ${degradations}
-    desc: LR clips of ${item.corpus} under ${item.degradation}
-    cmd: python -m stages.degrade --corpus ${item.corpus} --degradation ${item.degradation}
-    params:
-      - recipes/degradations.yaml:
-          - ${item.degradation}
-    deps:
-      - data/hr/${item.corpus}
-      - data/code/recipes/${item.degradation}.json
-      - data/code/stages/degrade.json
-    outs:
-      - data/lr/${item.corpus}/${item.degradation}
+    foreach: ${graph.degrade}
+    do:
+      desc: LR clips of ${item.corpus} under ${item.degradation}
+      cmd: python -m stages.degrade --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
+      params:
+        - recipes/degradations.yaml:
+            - ${item.degradation}
+      deps:
+        - data/hr/${item.corpus}
+        - data/code/recipes/${item.degradation}.json
+        - data/code/stages/degrade.json
+      outs:
+        - data/lr/${item.corpus}/${item.degradation}
 
   masks:
-    foreach: ${masks}
+    foreach: ${graph.masks}
     do:
       desc: segment masks of ${item.frames}
-      cmd: python -m stages.masks --masks ${key}
+      cmd: python -m stages.masks --masks ${key}${item.options}
       params:
         - masks.${key}
         - priors.${item.prior}
@@ -121,10 +137,10 @@ stages:
         - data/priors/${item.prior}/${item.frames}
 
   flows:
-    foreach: ${flows}
+    foreach: ${graph.flows}
     do:
       desc: optical flow of ${item.frames}
-      cmd: python -m stages.flows --flows ${key}
+      cmd: python -m stages.flows --flows ${key}${item.options}
       params:
         - flows.${key}
         - priors.${item.prior}
@@ -146,7 +162,7 @@ stages:
       - data/trained/scratch
 
   in_step:
-    foreach: ${corpora}
+    foreach: ${graph.in_step}
     do:
       desc: placeholder for the LR clips of ${key} that are degraded in the training step
       cmd: python -m stages.in_step --corpus ${key}
@@ -280,134 +296,109 @@ stages:
   # Restoring and scoring are separate stages, so that a new metric does not restore the frames again.
 
   restore:
-    matrix: &pairs
-      method: ${experiments}
-      corpus: &corpora ${tests.corpora}
-      degradation: &degradations ${tests.degradations}
-    desc: &restore_desc ${item.corpus} under ${item.degradation} restored by ${item.method}
-    cmd: &restore_cmd python -m stages.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
-    params: &restore_params
-      - tests.corpora.${item.corpus}.split
-      - tests.corpora.${item.corpus}.passes
-    deps: &restore_deps
-      - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
-      - data/hr/${item.corpus}
-      - data/lr/${item.corpus}/${item.degradation}
-      - data/trained/${item.method}
-      - data/code/stages/restore.json
-    outs: &restore_outs
-      - data/restored/${item.method}/${item.corpus}/${item.degradation}
+    foreach: ${graph.score}
+    do: &restore
+      desc: &restore_desc ${item.corpus} under ${item.degradation} restored by ${item.method}
+      cmd: python -m stages.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
+      params:
+        - tests.corpora.${item.corpus}.split
+        - tests.corpora.${item.corpus}.passes
+      deps:
+        - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
+        - data/hr/${item.corpus}
+        - data/lr/${item.corpus}/${item.degradation}
+        - data/trained/${item.method}
+        - data/code/stages/restore.json
+      outs: &restore_outs
+        - data/restored/${item.method}/${item.corpus}/${item.degradation}
 
   restore_baseline:
-    matrix: &baseline_pairs
-      method: ${baselines}
-      corpus: *corpora
-      degradation: *degradations
-    desc: *restore_desc
-    cmd: *restore_cmd
-    params: *restore_params
-    deps: *restore_deps
-    outs: *restore_outs
+    foreach: ${graph.score_baseline}
+    do: *restore
 
   restore_external:
-    matrix: &external_pairs
-      method: ${externals}
-      corpus: *corpora
-      degradation: *degradations
-    desc: *restore_desc
-    cmd: python -m stages.externals.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
-    params:
-      - externals.${item.method}
-      - tests.corpora.${item.corpus}.split
-    deps:
-      - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
-      - data/hr/${item.corpus}
-      - data/lr/${item.corpus}/${item.degradation}
-      - data/code/stages/externals.restore.json
-    outs: *restore_outs
+    foreach: ${graph.score_external}
+    do:
+      desc: *restore_desc
+      cmd: python -m stages.externals.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
+      params:
+        - externals.${item.method}
+        - tests.corpora.${item.corpus}.split
+      deps:
+        - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
+        - data/hr/${item.corpus}
+        - data/lr/${item.corpus}/${item.degradation}
+        - data/code/stages/externals.restore.json
+      outs: *restore_outs
 
   score:
-    matrix: *pairs
-    desc: &score_desc scores of ${item.method} on ${item.corpus} under ${item.degradation}
-    cmd: &score_cmd python -m stages.score --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
-    params: &score_params
-      - tests.corpora.${item.corpus}
-    deps: &score_deps
-      - data/hr/${item.corpus}
-      - data/lr/${item.corpus}/${item.degradation}
-      - data/restored/${item.method}/${item.corpus}/${item.degradation}
-      - data/code/recipes/${item.degradation}.json # the metric `consistency` degrades again
-      - data/code/stages/score.json
-    outs: &score_outs
-      - results/${item.method}/${item.corpus}/${item.degradation}
+    foreach: ${graph.score}
+    do: &score
+      desc: scores of ${item.method} on ${item.corpus} under ${item.degradation}
+      cmd: python -m stages.score --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
+      params:
+        - tests.corpora.${item.corpus}
+      deps:
+        - data/hr/${item.corpus}
+        - data/lr/${item.corpus}/${item.degradation}
+        - data/restored/${item.method}/${item.corpus}/${item.degradation}
+        - data/code/recipes/${item.degradation}.json # the metric `consistency` degrades again
+        - data/code/stages/score.json
+      outs:
+        - results/${item.method}/${item.corpus}/${item.degradation}
 
   score_baseline:
-    matrix: *baseline_pairs
-    desc: *score_desc
-    cmd: *score_cmd
-    params: *score_params
-    deps: *score_deps
-    outs: *score_outs
+    foreach: ${graph.score_baseline}
+    do: *score
 
   score_external:
-    matrix: *external_pairs
-    desc: *score_desc
-    cmd: *score_cmd
-    params: *score_params
-    deps: *score_deps
-    outs: *score_outs
+    foreach: ${graph.score_external}
+    do: *score
 
   # Measures time and memory, so `vsr repro` runs nothing else at the same time.
 
   measure:
-    matrix:
-      method: ${experiments}
-      corpus: *corpora
-    desc: &measure_desc cost of ${item.method} on ${item.corpus}
-    cmd: &measure_cmd python -m stages.measure --method ${item.method} --corpus ${item.corpus}
-    params: &measure_params
-      - tests.corpora.${item.corpus}.split
-      - tests.corpora.${item.corpus}.passes
-    deps: &measure_deps
-      - data/hr/${item.corpus}
-      - data/trained/${item.method}
-      - data/code/stages/measure.json
-    outs: &measure_outs
-      - results/${item.method}/${item.corpus}/_measured
+    foreach: ${graph.measure}
+    do: &measure
+      desc: &measure_desc cost of ${item.method} on ${item.corpus}
+      cmd: python -m stages.measure --method ${item.method} --corpus ${item.corpus}${item.options}
+      params:
+        - tests.corpora.${item.corpus}.split
+        - tests.corpora.${item.corpus}.passes
+      deps:
+        - data/hr/${item.corpus}
+        - data/trained/${item.method}
+        - data/code/stages/measure.json
+      outs: &measure_outs
+        - results/${item.method}/${item.corpus}/_measured
 
   measure_baseline:
-    matrix:
-      method: ${baselines}
-      corpus: *corpora
-    desc: *measure_desc
-    cmd: *measure_cmd
-    params: *measure_params
-    deps: *measure_deps
-    outs: *measure_outs
+    foreach: ${graph.measure_baseline}
+    do: *measure
 
   measure_external:
-    matrix:
-      method: ${externals}
-      corpus: *corpora
-    desc: *measure_desc
-    cmd: python -m stages.externals.measure --method ${item.method} --corpus ${item.corpus}
-    params:
-      - externals.${item.method}
-      - tests.corpora.${item.corpus}.split
-    deps:
-      - data/guides/${item.method}/command.json
-      - data/hr/${item.corpus}
-      - data/code/stages/externals.measure.json
-    outs: *measure_outs
+    foreach: ${graph.measure_external}
+    do:
+      desc: *measure_desc
+      cmd: python -m stages.externals.measure --method ${item.method} --corpus ${item.corpus}
+      params:
+        - externals.${item.method}
+        - tests.corpora.${item.corpus}.split
+      deps:
+        - data/guides/${item.method}/command.json
+        - data/hr/${item.corpus}
+        - data/code/stages/externals.measure.json
+      outs: *measure_outs
 
   report:
     desc: the comparison of all results as a web page, Markdown and CSV
     cmd: python -m stages.report
     params:
       - params.yaml:
-    deps: # as params, both files would be copied into dvc.lock, which every command of DVC reads
+    deps: # as params, the recipes would be copied into dvc.lock, which every command of DVC reads
       - recipes/degradations.yaml
       - recipes/methods.yaml
+      - cells.json
       - results
       - data/code/recipes # the steps declare their severity
       - data/code/stages/report.json

@@ -17,7 +17,7 @@ corpora:                          # HR clips
   # Your own footage needs one entry, here for a folder of video files:
   # holidays: {kind: videos, source: ../holidays, split: test}
 
-degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2] # applied to every corpus
+degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2] # applied where a training or test reads them
 
 priors:                           # models that compute masks or flow
   # Set for a CPU and frames of 96x54 pixels; the study `seem` has the published size, grid and thresholds.
@@ -68,11 +68,13 @@ baselines:                        # methods that are not trained here
   seem_lite_segments: {method: seem_lite, profile: shipped, prior: segments, weights: seem_lite}
   cascade_flow: {method: cascade, profile: published, prior: motion}
 
-tests:                            # all experiments and baselines are tested on all of these pairs that they can restore
+tests:                            # the pairs to test on; a method that no suite or claim names is tested on all of them
   corpora:
     # PSNR and SSIM are fast; docs/metrics.md lists the others, such as vmaf, consistency and lpips_alex
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2, rendered]
+
+cells: named                      # test the other methods only where a suite or claim names them; or `all`
 
 suites:                           # the tables of the report
   downscaled:

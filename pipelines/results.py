@@ -10,6 +10,7 @@ All code accesses these files through this module.
 | | `samples/<clip>/` | images and a video of the clip, see `evaluation/pictures.py` |
 | `results/<method>/<corpus>/_measured` | `cost.json` | `Cost` |
 | | `timing.json` | `Timing`, which differs from run to run |
+| | `<height>x<width>/` | the same two files for each further LR size |
 
 Version 1 had no `_measured`: the cost was a part of `metrics.json`, and `timing.json` lay beside
 it.
@@ -28,6 +29,7 @@ import pyarrow.parquet as pq
 from pydantic import BaseModel, ConfigDict, Field, FiniteFloat, ValidationError, model_validator
 
 from pipelines.support.atomic import atomic_folder, file_name
+from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError, check_version
 
 if TYPE_CHECKING:
@@ -52,6 +54,9 @@ UNCOUNTED = "external"
 
 Such a tool has no parameter or GMAC count, and has a timing only if it was run here.
 """
+
+DEFERRED = "deferred"
+"""The key in a restored store's `about` that says that it has no frames, as `score` makes them."""
 
 LOSSY, MISALIGNED = "saved with a lossy codec", "not aligned with the ground truth"
 """Reasons why an external tool's scores may be too low; tables show them beside its name."""
@@ -190,8 +195,8 @@ class Timing(Record):
     """The speed and memory of a network, measured while nothing else of this project runs.
 
     A slow network is timed on as many frames as it restores in 20 s, or on its shortest clip, and
-    `peak_memory` is then that of the shorter pass. On a CPU, a clip of more than 10 s has no
-    warm-up.
+    `peak_memory` is then that of the shorter pass. On a CPU, a clip of more than 2 s is warmed up
+    only on its first frames.
 
     Format version 1 timed a network during scoring. Its records have None for the percentiles,
     `frames`, `throughput`, the delays and `fps`.
@@ -313,10 +318,15 @@ def write(
                 (place / name).write_bytes(data)
 
 
-def write_measured(folder: Path, cost: Cost | None, timing: Timing | None) -> None:
+def write_measured(
+    folder: Path,
+    cost: Cost | None,
+    timing: Timing | None,
+    others: Iterable[tuple[Cost, Timing]] = (),
+) -> None:
     """Write a method's cost and timing, replacing an older measurement atomically.
 
-    Only external methods lack `cost` or `timing`.
+    Only external methods lack `cost` or `timing`. `others` are those at further LR sizes.
     """
     with atomic_folder(folder) as building:
         if cost:
@@ -325,6 +335,12 @@ def write_measured(folder: Path, cost: Cost | None, timing: Timing | None) -> No
             (building / UNCOUNTED).touch()
         if timing:
             write_json(building / TIMING, timing)
+        for other in others:
+            write_measured(_of_size(building, other[0].lr), *other)
+
+
+def _of_size(measured: Path, lr: tuple[int, int]) -> Path:
+    return measured / f"{lr[0]}x{lr[1]}"
 
 
 def write_json(path: Path, record: Record) -> None:
@@ -336,10 +352,30 @@ def write_json(path: Path, record: Record) -> None:
 def load(results: Path) -> list[Cell]:
     """All results under `results`, sorted by method, corpus and degradation.
 
+    Under `cells: named`, a method's results on pairs where it is not tested any more are left out,
+    because no stage keeps them up to date.
+
     Raises:
         VSRError: a file is damaged or of a newer format, or a result is in the wrong folder.
     """
-    return [_cell(path) for path in sorted(results.glob(f"*/*/*/{METRICS}"))]
+    named = _named_cells(results.parent / CELLS)
+    methods = {method for method, *_ in named}
+    return [
+        _cell(path)
+        for path in sorted(results.glob(f"*/*/*/{METRICS}"))
+        if path.parts[-4] not in methods or path.parts[-4:-1] in named
+    ]
+
+
+def _named_cells(file: Path) -> set[tuple[str, ...]]:
+    """The (method, corpus, degradation) that a cells.json scores; none without `cells: named`."""
+    try:
+        content = json.loads(file.read_bytes()) if file.is_file() else {}
+    except ValueError as error:
+        raise VSRError(f"{file} is damaged ({error}): delete it and run `vsr repro`.") from error
+    graph = content["graph"] if content.get("cells") == "named" else {}
+    scored = (key for group in graph if group.startswith("score") for key in graph[group])
+    return {tuple(key.split("-")) for key in scored}
 
 
 def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
@@ -399,9 +435,8 @@ def _cell(path: Path) -> Cell:
             f"delete the folder {'/'.join(place)} and run `vsr repro`."
         )
     cost, timing = read_measured(folder.with_name(MEASURED)) if result.applicable else (None, None)
-    # Arbitrary-scale networks are measured at one scale only.
     if (measured := cost or timing) and measured.lr != result.lr:
-        cost = timing = None
+        cost, timing = read_measured(_of_size(folder.with_name(MEASURED), result.lr or (0, 0)))
     if cost is None and content.get("cost"):
         cost, timing = _measured_by_version_1(content, folder)
     return Cell(**result.model_dump(), cost=cost, timing=timing, folder=folder)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import argparse
 import gc
+import os
 import shutil
 from collections.abc import Callable
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import lineage
+from pipelines.runtime.dvc import hook, lineage
 from pipelines.support import checkout
 from pipelines.support.cpu import freeze_objects
 from pipelines.support.errors import VSRError
@@ -17,9 +18,12 @@ from pipelines.support.exits import translate_errors
 from stages import STARTED
 
 ROOT = params.ROOT
+SPLIT_HELP = "only the clips of this split"
 
 
-def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str) -> None:
+def main(
+    work: Callable[[argparse.Namespace], None], *arguments: str, about: str, **optional: str
+) -> None:
     """Run a stage from the command line: `python -m stages.<stage> --<argument> NAME …`.
 
     An error that the user can fix is printed as one sentence, with exit status 1
@@ -29,12 +33,15 @@ def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str
         work: the stage's function; receives the parsed arguments.
         arguments: names of the required options.
         about: the description for `--help`.
+        optional: the help of each further option, by its name.
     """
     freeze_objects()  # imported objects are permanent, so the garbage collector can skip them
     gc.enable()
     parser = argparse.ArgumentParser(description=about)
     for argument in arguments:
         parser.add_argument(f"--{argument}", required=True, metavar="NAME")
+    for argument, text in optional.items():
+        parser.add_argument(f"--{argument}", help=text)
     with translate_errors():
         parsed = parser.parse_args()
         checkout.use_networks(params.workspace() / checkout.NETWORKS)
@@ -50,6 +57,8 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
             the import.
     """
     params.load()  # reports errors in params.yaml more clearly than DVC does
+    if "DVC_STAGE" not in os.environ:  # started by hand, so nothing has prepared the workspace
+        hook.prepare(ROOT, ["repro", "--single-item", name])
     stage = lineage.stage(name, ROOT)
     loaded = params.load()  # reload after the run key, so that `end` notices an edit in between
     edited = lineage.edited_since(stage, STARTED)

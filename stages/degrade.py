@@ -11,7 +11,7 @@ from pipelines.degradations import recipes
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from stages.common import begin, data, end, main
+from stages.common import SPLIT_HELP, begin, data, end, main
 
 
 def degrade(arguments: Namespace) -> None:
@@ -22,9 +22,9 @@ def degrade(arguments: Namespace) -> None:
     recipe = params.entry("recipe", loaded.recipes, degradation)
     recipes.check(recipe)
     hr = Store(data("hr", corpus))
-    jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.clips}
+    jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.names(arguments.split)}
     out = data("lr", corpus, degradation)
-    with placement.placed(placement.PIXEL * placement.pixels(hr)) as place:
+    with placement.placed(placement.PIXEL * placement.pixels(hr, jobs)) as place:
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"
         store_builder.build(
@@ -42,5 +42,9 @@ def degrade(arguments: Namespace) -> None:
 
 if __name__ == "__main__":
     main(
-        degrade, "corpus", "degradation", about="Make the LR clips of a corpus under a degradation."
+        degrade,
+        "corpus",
+        "degradation",
+        about="Make the LR clips of a corpus under a degradation.",
+        split=SPLIT_HELP,
     )

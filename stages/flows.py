@@ -15,13 +15,13 @@ from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking.priors import tracked
-from stages.common import begin, data, end, main, prior_store
+from stages.common import SPLIT_HELP, begin, data, end, main, prior_store
 
 COLUMNS = {"flow_forward", "flow_backward", "occlusion_forward", "occlusion_backward"}
 
 
 def estimate(arguments: Namespace) -> None:
-    """Estimate the flow of every clip, write it to `data/priors/<prior>/<frames>` and log it."""
+    """Estimate the flow of the clips, write it to `data/priors/<prior>/<frames>` and log it."""
     name = arguments.flows
     stage, loaded = begin(f"flows@{name}")
     entry = params.entry("flows", loaded.flows, name)
@@ -29,13 +29,15 @@ def estimate(arguments: Namespace) -> None:
     assert isinstance(model, params.FlowModel)  # `params.load` has checked it
     provenance = weights.provenance(model)  # fails here if the weights are missing
     frames = Store(data(entry.frames))
+    jobs = {clip: (frames.path, clip) for clip in frames.names(arguments.split)}
     out = prior_store(entry.prior, entry.frames)
     label = f"flows {name} ({model.backend})"
     network = isinstance(model, params.Raft)
-    seconds = None if network else placement.PIXEL * placement.pixels(frames) * model.enlarge**2
+    seconds = (
+        None if network else placement.PIXEL * placement.pixels(frames, jobs) * model.enlarge**2
+    )
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:
         with placement.placed(seconds, stage.work, network) as place:
-            jobs = {clip: (frames.path, clip) for clip in frames.clips}
             factory = partial(flows.Flows, model, place.device)
             outputs: dict[str, store_builder.Output] = {"flows": (out, None)}
             store_builder.build(
@@ -85,4 +87,5 @@ if __name__ == "__main__":
         estimate,
         "flows",
         about="Estimate the optical flow between the HR or LR frames of a corpus.",
+        split=SPLIT_HELP,
     )

@@ -12,11 +12,11 @@ from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking.priors import tracked
-from stages.common import begin, data, end, main, prior_store
+from stages.common import SPLIT_HELP, begin, data, end, main, prior_store
 
 
 def segment(arguments: Namespace) -> None:
-    """Segment every clip, write the masks to `data/priors/<prior>/<frames>` and log a summary."""
+    """Segment the clips, write the masks to `data/priors/<prior>/<frames>` and log a summary."""
     name = arguments.masks
     stage, loaded = begin(f"masks@{name}")
     entry = params.entry("masks", loaded.masks, name)
@@ -24,13 +24,13 @@ def segment(arguments: Namespace) -> None:
     assert isinstance(model, params.MaskModel)  # `params.load` has checked it
     provenance = weights.provenance(model)  # fails here if the weights are missing
     frames = Store(data(entry.frames))
+    jobs = {clip: (frames.path, clip) for clip in frames.names(arguments.split)}
     out = prior_store(entry.prior, entry.frames)
     label = f"masks {name} ({model.backend})"
     network = isinstance(model, params.Sam)
-    seconds = None if network else placement.PIXEL * placement.pixels(frames)
+    seconds = None if network else placement.PIXEL * placement.pixels(frames, jobs)
     with tracked(stage, "masks", entry, provenance, loaded.corpora) as run:
         with placement.placed(seconds, stage.work, network) as place:
-            jobs = {clip: (frames.path, clip) for clip in frames.clips}
             factory = partial(masks.Masks, model, place.device)
             store_builder.build(
                 jobs,
@@ -55,4 +55,4 @@ def segment(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(segment, "masks", about="Segment the HR or LR frames of a corpus.")
+    main(segment, "masks", about="Segment the HR or LR frames of a corpus.", split=SPLIT_HELP)

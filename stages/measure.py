@@ -6,15 +6,20 @@ Nothing else should run on the machine meanwhile.
 from __future__ import annotations
 
 from argparse import Namespace
+from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from multiprocessing import get_context
 from pathlib import Path
 
+from safetensors import safe_open
+
 from pipelines import params, results
+from pipelines.clips import fit
 from pipelines.clips.store import Store
 from pipelines.results import MEASURED, Cost, Timing
 from pipelines.runtime.dvc.lineage import verify
-from pipelines.runtime.ray.cluster import on_gpu
-from pipelines.runtime.ray.gpus import device_here
+from pipelines.runtime.shared_timings import shared
 from pipelines.support.cpu import all_threads, prepare_process
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
@@ -29,11 +34,27 @@ def run(arguments: Namespace) -> None:
     record = saved_network.read(data("trained", name))
     entry = loaded.experiments.get(name) or loaded.baselines[name]
     prior = loaded.priors.get(entry.prior) if record["priors"] else None
-    counted, timing = on_gpu(
-        partial(measured, data("trained", name), record, data("hr", corpus), test, prior)
+    trained, hr = data("trained", name), data("hr", corpus)
+    scales = [record["scale"]]
+    if record["any_scale"] and arguments.scales:
+        shown = map(float, arguments.scales.split(","))
+        scales = sorted(shown, key=lambda scale: scale != record["scale"])
+    subject = _subject(trained, record, Store(hr), test, prior)
+    (counted, timing), *others = (
+        shared(
+            ROOT,
+            stage.name,
+            [subject, float(scale)],
+            partial(
+                _on_device,
+                partial(measured, trained, record, hr, test, prior, scale),
+                fresh=index > 0,
+            ),
+        )
+        for index, scale in enumerate(scales)
     )
     verify(stage)
-    results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing)
+    results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing, others)
     print(
         f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame, "
         f"{timing.throughput:.3g} frames per second from disk to disk, {timing.delay:.3g} s delay "
@@ -45,12 +66,52 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
+def _subject(
+    trained: Path,
+    record: saved_network.Record,
+    hr: Store,
+    test: params.Test,
+    prior: params.MaskModel | params.FlowModel | None,
+) -> list[object]:
+    """All that a network's cost depends on, as JSON values. The values of its weights do not count."""
+    with safe_open(trained / saved_network.WEIGHTS, "numpy") as file:
+        names = file.keys()
+        layout = file.metadata(), {name: file.get_slice(name).get_shape() for name in names}
+    clip = hr.split(test.split)[0]
+    code = (
+        data("code", "networks", f"{record['network']}.json"),
+        data("code", "stages", "measure.json"),
+    )
+    return [
+        layout,
+        [file.read_text() for file in code if file.is_file()],
+        record.get("adaptation"),
+        prior and prior.model_dump(),
+        test.passes.model_dump(),
+        [fit.size(clip), fit.has_truth(clip), clip.attributes.fps],
+    ]
+
+
+def _on_device(measure: Callable[[], tuple[Cost, Timing]], fresh: bool) -> tuple[Cost, Timing]:
+    """Call `measure` on the cluster's GPU, or else on this machine.
+
+    With `fresh` it gets a new process, since one that has restored before shows too low a peak.
+    """
+    if fresh:
+        with ProcessPoolExecutor(1, get_context("spawn"), prepare_process) as process:
+            return process.submit(_on_device, measure, False).result()
+    from pipelines.runtime.ray.cluster import on_gpu  # a shared timing needs no import of Ray
+
+    return on_gpu(measure)
+
+
 def measured(
     trained: Path,
     record: saved_network.Record,
     hr: Path,
     test: params.Test,
     prior: params.MaskModel | params.FlowModel | None = None,
+    scale: float | None = None,
 ) -> tuple[Cost, Timing]:
     """Count a network's operations and time it, on LR frames of a corpus's size.
 
@@ -62,6 +123,7 @@ def measured(
         hr: the store of the corpus.
         test: the clips and passes to measure with.
         prior: the model that computes the network's priors, whose time counts too.
+        scale: for a network of any scale; by default its own.
     """
     import torch
 
@@ -70,6 +132,7 @@ def measured(
     from pipelines import networks
     from pipelines.restoring.cost import cost
     from pipelines.restoring.measure import FRAMES, measure, of_corpus, with_priors
+    from pipelines.runtime.ray.gpus import device_here
     from pipelines.weights import Missing
 
     store = Store(hr)
@@ -78,7 +141,7 @@ def measured(
     clip = of_corpus(
         store,
         first_clip,
-        record["scale"],
+        scale or record["scale"],
         first_clip.attributes.fps / record["time_scale"],
         FRAMES[device],
     )
@@ -97,4 +160,10 @@ def measured(
 
 
 if __name__ == "__main__":
-    main(run, "method", "corpus", about="Measure the cost of a method.")
+    main(
+        run,
+        "method",
+        "corpus",
+        about="Measure the cost of a method.",
+        scales="those at which to measure a network of any scale, such as 2,4,8",
+    )

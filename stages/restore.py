@@ -10,7 +10,7 @@ from pathlib import Path
 from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store, assemble
-from pipelines.results import Restored
+from pipelines.results import DEFERRED, Restored
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
@@ -36,22 +36,13 @@ def run(arguments: Namespace) -> None:
         raise VSRError(
             f"{stage.name}: the params changed while the stage was starting: run it again."
         )
-    record = saved_network.read(data("trained", name))
-    lr = Store(data("lr", corpus, degradation))
-    clips = [clip.name for clip in lr.split(about.split)]
-    passes = loaded.tests.corpora[corpus].passes
-    if record.get("pretrained"):
-        _announce(name, passes, lr, clips)
-    _restore(
-        about.model_copy(update={"inputs": stage.inputs}),
-        record,
-        passes,
-        stage,
-        out,
-        lr,
-        clips,
-        _prior(*cell),
-    )
+    about = about.model_copy(update={"inputs": stage.inputs})
+    if arguments.frames == "discard":
+        # The run key makes the scores stale whenever the frames would be.
+        assemble(out, [], out, about.model_dump(mode="json") | {DEFERRED: stage.run_key})
+        print(f"{name} on {corpus} {degradation}: no frames are kept, so `score` restores them")
+    else:
+        restore_clips(about, loaded.tests.corpora[corpus].passes, stage, stage.work, out)
     end(stage)
 
 
@@ -115,27 +106,29 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
     )
 
 
-def _restore(
-    about: Restored,
-    record: saved_network.Record,
-    passes: params.Passes,
-    stage: Stage,
-    out: Path,
-    lr: Store,
-    clips: list[str],
-    prior: Path | None,
+def restore_clips(
+    about: Restored, passes: params.Passes, stage: Stage, work: Path, out: Path
 ) -> None:
-    """Restore the clips in parallel and write them to the store `out`."""
+    """Restore the test clips of a cell in parallel, and write them to the store `out`.
+
+    `work` is a folder for finished clips, in the work folder of the running `stage`.
+    """
     from pipelines.restoring.clips import Restore
     from pipelines.runtime import placement
     from pipelines.runtime.ray import devices_used, store_builder
 
+    record = saved_network.read(data("trained", about.method))
+    lr = Store(data("lr", about.corpus, about.degradation))
+    clips = lr.names(about.split)
+    prior = _prior(about.method, about.corpus, about.degradation)
+    if record.get("pretrained"):
+        _announce(about.method, passes, lr, clips)
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
     network = saved_network.has_weights(checkpoint.parent)
     with placement.placed(
-        _seconds(record, checkpoint, placement.pixels(lr, clips)), stage.work, network
+        _seconds(record, checkpoint, placement.pixels(lr, clips)), work, network
     ) as place:
-        about = about.model_copy(update={"device": devices_used.of(stage.work)})
+        about = about.model_copy(update={"device": devices_used.of(work)})
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
         factory = partial(
             Restore,
@@ -152,7 +145,7 @@ def _restore(
             {clip: clip for clip in clips},
             factory,
             {"restored": (out, None)},
-            stage.work,
+            work,
             label=f"restore {about.method} {about.corpus} {about.degradation}",
             lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},
             gpus=place.gpus,
@@ -216,4 +209,11 @@ def _guide(method: str, corpus: str, degradation: str) -> dict[str, str | None]:
 
 
 if __name__ == "__main__":
-    main(run, "method", "corpus", "degradation", about="Restore a test pair with a method.")
+    main(
+        run,
+        "method",
+        "corpus",
+        "degradation",
+        about="Restore a test pair with a method.",
+        frames="`discard` leaves the work to the stage `score`, which keeps no frames",
+    )

@@ -19,9 +19,11 @@ experiments:
 
 tests:
   corpora:
-    vimeo90k: {split: test, passes: {window: 7, overlap: 1}, protocols: [space_time, space_time_slow, space_time_medium, space_time_fast], metrics: [psnr, ssim]}
+    vimeo90k: {split: test, keep_frames: false, passes: {window: 7, overlap: 1}, protocols: [space_time, space_time_slow, space_time_medium, space_time_fast], metrics: [psnr, ssim]}
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [space_time], metrics: [psnr, ssim]}
   degradations: [bi_x4_t2, aniso_x4_t2]
+
+cells: named
 
 suites:
   ada_vsr_results:

@@ -25,6 +25,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x2, bi_x2_5, bi_x3, bi_x3_5, bi_x4, bi_x8, bi_x12]
 
+cells: named
+
 suites:
   arbitrary_scale:
     title: One network for all scales, trained on 1 to 4

@@ -35,6 +35,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [crf15_x4, crf25_x4, crf35_x4]
 
+cells: named
+
 suites:
   compressed:
     title: Compressed by H.264, restored with and without latent diffusion

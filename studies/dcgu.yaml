@@ -34,10 +34,12 @@ baselines:
 tests:
   corpora:
     reds: {split: test, passes: {window: 100, overlap: 10}, protocols: [reds4], metrics: [psnr, ssim]}
-    vimeo90k: {split: test, passes: {window: 7, overlap: 0, mirrored: true}, protocols: [vimeo90k_t, vimeo90k_rgb, vimeo90k_fast_rgb,
+    vimeo90k: {split: test, keep_frames: false, passes: {window: 7, overlap: 0, mirrored: true}, protocols: [vimeo90k_t, vimeo90k_rgb, vimeo90k_fast_rgb,
                vimeo90k_medium_rgb, vimeo90k_slow_rgb], metrics: [psnr, ssim]}
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [bi_x4, bi_x2, bi_x2_5, bi_x3, bi_x3_5, bi_x8, bi_x12]
+
+cells: named
 
 suites:
   dcgu_reds4:

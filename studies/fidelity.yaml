@@ -26,6 +26,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4, bd_x4]
 
+cells: named
+
 suites:
   fidelity:
     title: Fidelity under bicubic reduction, and under blur and decimation

@@ -29,6 +29,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4]
 
+cells: named
+
 suites:
   guided:
     title: Guided by masks, beside the same networks without them and trained on as long

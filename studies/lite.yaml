@@ -22,6 +22,8 @@ tests:
     collage: {split: test, passes: {window: 100, overlap: 10}, protocols: [y], metrics: [psnr, ssim]}
   degradations: [bi_x4, mixed_x4]
 
+cells: named
+
 suites:
   lite:
     title: The parts of the training of the shipped weights

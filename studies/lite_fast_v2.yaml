@@ -17,6 +17,8 @@ tests:
     edited_long: {split: test, passes: {window: 100, overlap: 10}, protocols: [y], metrics: [psnr, ssim]}
   degradations: [codecs_x2]
 
+cells: named
+
 suites:
   lite_fast_v2:
     title: lite_fast_v2 beside the weights that it starts from

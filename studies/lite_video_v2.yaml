@@ -18,6 +18,8 @@ tests:
     edited_long: {split: test, passes: {window: 100, overlap: 10}, protocols: [y], metrics: [psnr, ssim]}
   degradations: [bi_x4]
 
+cells: named
+
 suites:
   lite_video_v2:
     title: lite_video_v2 beside the weights that it starts from

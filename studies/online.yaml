@@ -18,6 +18,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4]
 
+cells: named
+
 suites:
   online:
     title: Frame after frame, without those that follow, beside a network that sees the whole clip

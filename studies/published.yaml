@@ -45,8 +45,10 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
     reds4: {split: test, passes: {window: 100, overlap: 10}, protocols: [reds4, compressed], metrics: [psnr, ssim]}
     udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim]}
-    vimeo90k_t: {split: test, passes: {window: 7, overlap: 0, mirrored: true}, protocols: [vimeo90k_t, vimeo90k_rgb], metrics: [psnr, ssim]}
+    vimeo90k_t: {split: test, keep_frames: false, passes: {window: 7, overlap: 0, mirrored: true}, protocols: [vimeo90k_t, vimeo90k_rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4, bd_x4, crf15_x4, crf25_x4, crf35_x4]
+
+cells: named
 
 suites:
   published_bi:

@@ -20,6 +20,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [realworld_x4]
 
+cells: named
+
 suites:
   realworld:
     title: Real-world degradation of second order, without and with adversarial losses

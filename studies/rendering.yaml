@@ -18,6 +18,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [rendered]
 
+cells: named
+
 suites:
   rendering:
     title: Rendered at low resolution, guided by the renderer's buffers or not

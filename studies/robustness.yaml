@@ -17,6 +17,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4]
 
+cells: named
+
 suites:
   robustness:
     title: Trained on one degradation, tested on others

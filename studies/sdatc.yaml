@@ -62,6 +62,8 @@ tests:
     udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]}
   degradations: [crf15_x4, crf25_x4, crf35_x4]
 
+cells: named
+
 suites:
   sdatc_results:
     title: SDATC, Tables I to III

@@ -46,6 +46,8 @@ tests:
     unseen_sets: {split: test, passes: {window: 100, overlap: 10}, protocols: [y], metrics: [psnr, ssim]}
   degradations: [bi_x4, bi_x1_5, bi_x2, bi_x3, bi_x4_t2, aniso_x4_t2, crf25_x4, realworld_x4, rendered]
 
+cells: named
+
 suites:
   seven_x4:
     title: DCGU, DAP and SEEM under BI ×4

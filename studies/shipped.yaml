@@ -53,6 +53,8 @@ tests:
     unseen_sets: {split: test, passes: {window: 100, overlap: 10}, protocols: [y], metrics: [psnr, ssim]}
   degradations: [bi_x4, crf25_x4, rendered]
 
+cells: named
+
 suites:
   controls:
     title: The systems on Lite, beside their controls

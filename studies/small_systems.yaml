@@ -63,6 +63,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2, rendered]
 
+cells: named
+
 suites:
   downscaled:
     title: Bicubic downscaling, restored with and without masks, later frames and a head for any scale

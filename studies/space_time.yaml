@@ -34,6 +34,8 @@ tests:
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
   degradations: [bi_x4_t2, aniso_x4_t2]
 
+cells: named
+
 suites:
   space_time:
     title: Twice the frames and four times the size, blind or not, beside cascades of interpolation and enlargement

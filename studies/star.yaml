@@ -31,6 +31,8 @@ tests:
     udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, warping_error_raft_large]}
   degradations: [realworld_x4]
 
+cells: named
+
 suites:
   star_results:
     title: STAR, Table 1

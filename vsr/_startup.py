@@ -4,9 +4,16 @@ from __future__ import annotations
 
 import os
 import sys
+from functools import cache
+from itertools import pairwise
 from pathlib import Path
 
 _PACKAGES = ("models", "pipelines", "stages")
+_READ_STAGES = {
+    *("repro", "exp", "experiments", "status", "stage", "dag", "commit", "checkout", "diff", "gc"),
+    *("pull", "push", "fetch", "metrics", "params", "plots"),
+}
+"""The commands of DVC that read the stages."""
 
 
 def prefer_own_packages() -> None:
@@ -20,15 +27,39 @@ def prefer_own_packages() -> None:
         os.environ["PYTHONPATH"] = os.pathsep.join(name for name in folders if not _shadows(name))
 
 
+@cache  # Python reads the .pth files of a virtual environment twice
 def in_workspace() -> None:
-    """Prepare a stage or `dvc exp`. `vsr_dvc.pth` calls this, and only in a workspace of ours."""
-    if any(word.startswith("stages.") for word in sys.orig_argv[:4]):
+    """Prepare a stage or `dvc`, for `vsr_dvc.pth`. Outside our workspaces it imports nothing."""
+    words = sys.orig_argv
+    root = _workspace(words)
+    if root is None:
+        return
+    if any(word.startswith("stages.") for word in words[:4]):
         prefer_own_packages()
         return
+    if not _READ_STAGES.intersection(words) or os.environ.get("VSR_REFRESHED") == str(root):
+        return
     sys.path.sort(key=_shadows)  # the user's own stages keep their `PYTHONPATH`
-    from pipelines.runtime.shortcuts import dvc_experiments
+    try:
+        from pipelines.runtime.dvc import hook
 
-    dvc_experiments.install()
+        hook.prepare(root, words)
+    except KeyboardInterrupt:  # Python would call it a fatal error of its start
+        os._exit(130)
+    if {"exp", "experiments"}.intersection(words):
+        from pipelines.runtime.shortcuts import dvc_experiments
+
+        dvc_experiments.install()
+
+
+def _workspace(words: list[str]) -> Path | None:
+    """The workspace around the working directory, or around that of `dvc --cd`."""
+    options = dict([*pairwise(words), *(word.partition("=")[::2] for word in words if "=" in word)])
+    here = Path(options.get("--cd", "")).resolve()
+    for folder in (here, *here.parents):
+        if all(os.path.isfile(folder / file) for file in ("dvc.yaml", "recipes/degradations.yaml")):
+            return folder
+    return None
 
 
 def _shadows(folder: str) -> bool:

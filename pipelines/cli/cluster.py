@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import logging
+import os
 import sys
 from typing import Annotated
 
 import typer
 
+from pipelines.cli.project import Jobs
 from pipelines.cli.workspace import with_studies
 from pipelines.support.errors import VSRError
 
@@ -26,23 +28,24 @@ def submit(
         typer.Argument(metavar="[NAME]...", help="Methods or stages, as for `vsr repro`."),
     ] = None,
     address: Address = None,
-    jobs: Annotated[
-        int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")
-    ] = 1,
+    jobs: Jobs = None,
 ) -> None:
-    """Run the pipeline on a remote Ray cluster, and fetch its dvc.lock.
+    """Run the pipeline on a remote Ray cluster, and fetch its report, scores and weights.
 
     The job has the current commit and your uncommitted edits. Run the same command again to follow
-    a job that is already running. The results are then in the DVC remote: download them with
+    a job that is already running. The frames stay in the DVC remote: download them with
     `vsr repro --pull`.
     """
     from pipelines import params
     from pipelines.evaluation import protocols
     from pipelines.runtime import submit as submitting
+    from pipelines.runtime.dvc import cells_file, remote
 
     logging.disable(logging.INFO)  # Ray logs its uploads
     root = params.workspace()
-    protocols.check(with_studies(root, targets or ()))
+    loaded = with_studies(root, targets or ())
+    protocols.check(loaded)
+    cells_file.refresh(root, loaded, targets or ())
     submission = submitting.submission(root, targets or (), jobs)
     client = submitting.connect(address)
     name, new = submitting.attach_or_start(client, submission)
@@ -66,10 +69,14 @@ def submit(
             )
         raise
     if lock is not None:
-        print(
-            f"{name}: wrote the dvc.lock of the job to {lock.relative_to(root)}; download the "
-            "results with `vsr repro --pull`."
-        )
+        print(f"{name}: wrote the dvc.lock of the job to {lock.relative_to(root)}.", flush=True)
+    if lock == root / "dvc.lock" and state == "SUCCEEDED":
+        if fetched := remote.pull_results(root):
+            print("Fetched the scores and weights; `vsr repro --pull` also downloads the frames.")
+        if "report" in fetched:
+            print(
+                f"Report:  {os.path.relpath(root / 'report' / 'index.html')} (open it in a browser)"
+            )
     if state != "SUCCEEDED":
         raise VSRError(
             f"{name} {'failed' if state == 'FAILED' else 'was stopped'}: fix the errors in its "

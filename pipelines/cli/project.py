@@ -18,6 +18,17 @@ if TYPE_CHECKING:
     from pipelines.results import Cell
 
 
+Jobs = Annotated[
+    int | None,
+    typer.Option(
+        "--jobs",
+        "-j",
+        min=1,
+        help="Number of stages to run in parallel. By default as many as the GPUs have room for, or one.",
+    ),
+]
+
+
 def _print_version(wanted: bool) -> None:
     if wanted:
         from importlib import metadata
@@ -54,9 +65,7 @@ def repro(
             "methods of the suite."
         ),
     ] = None,
-    jobs: Annotated[
-        int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")
-    ] = 1,
+    jobs: Jobs = None,
     dry: Annotated[
         bool, typer.Option("--dry", help="Only print what would run and the estimated time.")
     ] = False,
@@ -69,6 +78,10 @@ def repro(
             "--skip-missing",
             help="Name the weights and data sets that cannot be downloaded, and run all the rest.",
         ),
+    ] = False,
+    push: Annotated[
+        bool,
+        typer.Option("--push", help="Upload each stage's results to the DVC remote when it ends."),
     ] = False,
 ) -> None:
     """Run all outdated stages, and print the best methods.
@@ -99,7 +112,7 @@ def repro(
         ]
     ensure_repository(root)
     if not reproduce(
-        root, jobs, targets or (), suites, dry=dry, pull=pull, skip_missing=skip_missing
+        root, jobs, targets or (), suites, dry=dry, pull=pull, push=push, skip_missing=skip_missing
     ):
         raise typer.Exit(1)
     if not dry and (not targets or {*targets} & {*loaded.tested, REPORT}):
@@ -245,10 +258,10 @@ def clean() -> None:
     Such runs cannot be resumed.
     """
     from pipelines import params
-    from pipelines.runtime.dvc import cleanup, workspace_lock
+    from pipelines.runtime.dvc import cells_file, cleanup, workspace_lock
 
     root = params.workspace()
-    params.load()  # gives better error messages than DVC
+    cells_file.refresh(root, params.load())
     with workspace_lock.hold(root, "vsr clean"):
         removed = cleanup.clean(root)
     for folder in removed:
@@ -269,7 +282,9 @@ def sources() -> None:
     """
     from pipelines import params
     from pipelines.runtime.dependencies import fingerprints
+    from pipelines.runtime.dvc import hook
 
+    hook.prepare(params.workspace(), ["status"])
     changed = [path.stem for path in fingerprints.write(params.workspace())]
     print(
         f"Updated the fingerprints of {', '.join(changed)}."

@@ -38,6 +38,7 @@ def init(
     ] = None,
 ) -> None:
     """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
+    from pipelines.runtime.dvc import cells_file
     from pipelines.workspace import creation, studies
 
     names = study or [studies.STARTER]
@@ -45,6 +46,7 @@ def init(
     loaded = _loaded(merged)
     root = folder.expanduser().resolve()
     creation.create(root, merged.text)
+    cells_file.refresh(root, loaded)
     creation.commit(root)
     print(f"Made a workspace in {root} with {_named(names)}.")
     _say_kept(merged)

@@ -90,7 +90,11 @@ class Store:
 
     def lengths(self) -> dict[str, int]:
         """The frame count of each clip, in manifest order. Unlike `clips`, it decodes no rows."""
-        return self._rows.lengths()
+        return self._rows.column("frames")
+
+    def names(self, split: str | None = None) -> list[str]:
+        """The names of all clips, or of those of a split, in manifest order. It decodes no rows."""
+        return [name for name, own in self._rows.column("split").items() if split in (None, own)]
 
     def clip(self, name: str) -> Clip:
         """The manifest row of a clip.
@@ -240,8 +244,8 @@ class _Rows(Mapping[str, Clip]):
     def __len__(self) -> int:
         return len(self._indices)
 
-    def lengths(self) -> dict[str, int]:
-        return dict(zip(self._indices, self._table["frames"].to_pylist(), strict=True))
+    def column(self, name: str) -> dict[str, Any]:
+        return dict(zip(self._indices, self._table[name].to_pylist(), strict=True))
 
     def _block(self, number: int) -> list[Clip]:
         return [

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Container
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 from pydantic import ValidationError, field_validator
 
@@ -130,7 +130,7 @@ class Params(Strict):
     recipes: dict[Name, Recipe]
     """The content of `recipes/degradations.yaml`: lists of steps from HR to LR."""
     degradations: Names
-    """The recipes that are applied to every corpus."""
+    """The recipes that can be applied to the corpora."""
     priors: dict[Name, Prior] = {}
     """Models that compute masks or flow."""
     masks: dict[Name, FramesPrior] = {}
@@ -152,7 +152,10 @@ class Params(Strict):
     externals: dict[Name, External] = {}
     """Other tools, by their results or their command."""
     tests: Tests
-    """What all methods are tested on, and how."""
+    """What methods can be tested on, and how."""
+    cells: Literal["all", "named"] = "all"
+    """With `named`, a method that suites or claims name is tested only on their pairs, and LR clips
+    and priors that nothing reads are not made."""
     suites: dict[Name, Suite] = {}
     """The tables of the report."""
     claims: dict[Name, Claim] = {}

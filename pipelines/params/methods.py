@@ -395,13 +395,15 @@ class Test(Strict):
     """How a corpus is tested: the split to restore, the passes, and the protocols and metrics.
 
     The first protocol is the lead protocol, which the report shows first. It measures all metrics,
-    the others only those that depend on the protocol's channel.
+    the others only those that depend on the protocol's channel. With `keep_frames: false`, only the
+    scores and the report's images of a network are kept, and a new metric restores the clips again.
     """
 
     split: Split
     passes: Passes
     protocols: Choices
     metrics: Choices
+    keep_frames: bool | None = optional()
 
 
 class Tests(Strict):

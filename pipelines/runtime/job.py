@@ -5,7 +5,7 @@ code.zip if the workspace has no code of its own. It uses only the standard libr
 out the project itself.
 
 It checks out the commit, downloads results that the DVC remote already has, reproduces the rest,
-uploads the new results, and prints the new dvc.lock as its last line. The secrets that this needs
+uploads each stage when it ends, and prints the new dvc.lock as its last line. The secrets that this needs
 are in the environment of the cluster.
 """
 
@@ -48,8 +48,8 @@ def main(package: Path) -> int:
         "pipelines.cli",
         "repro",
         "--pull",
-        "--jobs",
-        str(job["jobs"]),
+        "--push",
+        *(["--jobs", str(job["jobs"])] if job["jobs"] else []),
         *job["targets"],
     )
     if (root / "dvc.lock").is_file():

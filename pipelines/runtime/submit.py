@@ -33,6 +33,7 @@ from typing import TYPE_CHECKING
 
 from pipelines.runtime import job
 from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.runtime.dvc import sources
 from pipelines.support import checkout
 from pipelines.support.atomic import write
 from pipelines.support.errors import VSRError
@@ -64,7 +65,7 @@ SECRETS = (
 """Environment variables that are not sent; the cluster must have its own."""
 REMOTE_OPTIONS = ("url", "endpointurl", "region")
 """Options of the DVC remote that are sent with a job."""
-NEW_FILES = ("models", "pipelines", "stages", "networks", "recipes", "dvc.lock")
+NEW_FILES = ("models", "pipelines", "stages", "networks", "recipes", "cells.json", "dvc.lock")
 """Paths under which untracked files are sent too, unless git ignores them."""
 STOP_SECONDS = "60"
 """Time that a stopped job has to clean up before Ray kills it."""
@@ -88,6 +89,7 @@ class Submission:
         variables: environment variables of the job.
         code: the files of the installed packages by relative path; empty for a checkout, whose
             commit contains them.
+        footage: the checksums of the corpora that were ingested here.
     """
 
     root: Path
@@ -96,17 +98,19 @@ class Submission:
     files: tuple[str, ...]
     edited: str
     targets: tuple[str, ...]
-    jobs: int
+    jobs: int | None
     remote: Mapping[str, str]
     variables: Mapping[str, str] = field(default_factory=dict)
     code: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    footage: tuple[str, ...] = ()
 
     @property
     def key(self) -> str:
         """An identifier of the work, independent of the number of parallel stages or workers."""
         code = [(name, hashlib.sha256(content).hexdigest()) for name, content in self.code.items()]
         identity = json.dumps(
-            [self.commit, self.edited, self.targets, dict(self.remote), *code], sort_keys=True
+            [self.commit, self.edited, self.targets, dict(self.remote), *code, *self.footage],
+            sort_keys=True,
         )
         return f"{self.commit[:8]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"
 
@@ -130,7 +134,10 @@ class JobInfo:
 
 
 def submission(
-    root: Path, targets: Sequence[str], jobs: int, environment: Mapping[str, str] = os.environ
+    root: Path,
+    targets: Sequence[str],
+    jobs: int | None,
+    environment: Mapping[str, str] = os.environ,
 ) -> Submission:
     """Build the submission for the current state of a repository, including uncommitted edits.
 
@@ -148,6 +155,7 @@ def submission(
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
     diff, diff_without_lock, files = _edits(root)
     edited = hashlib.sha256(diff_without_lock).hexdigest()[:8] if diff_without_lock else ""
+    checksums = sorted(root.glob(sources.checksum_file("*").as_posix()))
     return Submission(
         root,
         commit,
@@ -159,6 +167,7 @@ def submission(
         _remote(root),
         variables,
         _installed_code(root),
+        tuple(file.read_text() for file in checksums),
     )
 
 

@@ -28,6 +28,9 @@ PLAIN, SAFE = "python -m", "python -P -m"
 -P keeps the user's own folders `models` and `stages` from being imported.
 """
 
+CELLS = Path("cells.json")
+"""The generated file of a workspace that dvc.yaml takes its stages from."""
+
 NETWORKS = Path("networks")
 """The folder of a workspace with the user's own networks."""
 

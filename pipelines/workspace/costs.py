@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pipelines import params
 from pipelines.params import Params
+from pipelines.params.cells import select
 
 _EXTRAS = {
     "sdatc": "diffusion",
@@ -18,29 +19,32 @@ _EXTRAS = {
 def stages(loaded: Params) -> int:
     """Count the stages that dvc.yaml expands to with these params."""
     once = len(("code", "check", "scratch", "report"))
-    # ingest, given, in_step, degrade
-    of_corpora = len(loaded.corpora) * (3 + len(loaded.degradations))
-    of_entries = (
-        len(loaded.masks)
-        + len(loaded.flows)
-        + len(loaded.starts)
-        + len(loaded.joins)
-        + len(loaded.latents)
-    )
-    # measure, restore, score
-    of_tests = len(loaded.tests.corpora) * (1 + 2 * len(loaded.tests.degradations))
-    # Each method also has a guide and, unless it is external, a train or adopt stage.
-    of_methods = len(loaded.tested) * (2 + of_tests) - len(loaded.externals)
-    return once + of_corpora + of_entries + of_methods
+    folders = [
+        corpus
+        for corpus in loaded.corpora.values()
+        if not isinstance(corpus, params.Embedded) and "://" not in corpus.source
+    ]
+    entries = (folders, loaded.corpora, loaded.starts, loaded.joins, loaded.latents)
+    # Each method has a guide and, unless it is external, a train or adopt stage.
+    of_methods = 2 * len(loaded.tested) - len(loaded.externals)
+    return once + sum(map(len, entries)) + of_methods + len(select(loaded).stages(loaded))
+
+
+def schedules(loaded: Params) -> dict[str, params.Schedule]:
+    """The schedule of each stage that trains, by the stage's name."""
+    found: dict[str, params.Schedule | None] = {
+        f"start@{name}": start.training for name, start in loaded.starts.items()
+    }
+    found |= {
+        f"train@{name}": loaded.methods[each.method][each.profile].training
+        for name, each in loaded.experiments.items()
+    }
+    return {stage: schedule for stage, schedule in found.items() if schedule}
 
 
 def trainings(loaded: Params) -> list[params.Schedule]:
     """The training schedules of all initial checkpoints and experiments that have one."""
-    profiles = [loaded.methods[each.method][each.profile] for each in loaded.experiments.values()]
-    schedules = [start.training for start in loaded.starts.values()] + [
-        profile.training for profile in profiles
-    ]
-    return [schedule for schedule in schedules if schedule]
+    return list(schedules(loaded).values())
 
 
 def pixels(loaded: Params) -> dict[str, float]:
@@ -48,17 +52,9 @@ def pixels(loaded: Params) -> dict[str, float]:
 
     The estimate is iterations × batch size × clip length × crop size².
     """
-    schedules: dict[str, params.Schedule | None] = {
-        f"start@{name}": start.training for name, start in loaded.starts.items()
-    }
-    schedules |= {
-        f"train@{name}": loaded.methods[each.method][each.profile].training
-        for name, each in loaded.experiments.items()
-    }
     return {
         stage: schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
-        for stage, schedule in schedules.items()
-        if schedule
+        for stage, schedule in schedules(loaded).items()
     }
 
 

@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from pipelines.params.inheritance import DEFAULTS
+from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 from pipelines.workspace import schemas, studies, templates
 
@@ -19,6 +20,7 @@ _RESERVED = (
     "dvc.yaml",
     "params.yaml",
     "dvc.lock",
+    str(CELLS),
     "recipes/methods.yaml",
     "recipes/degradations.yaml",
     "results",
@@ -95,7 +97,7 @@ def commit(root: Path) -> None:
     ).returncode
     identity = () if has_identity else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
-    files += [str(path) for path in (DEFAULTS, schemas.FOLDER) if (root / path).exists()]
+    files += [str(path) for path in (CELLS, DEFAULTS, schemas.FOLDER) if (root / path).exists()]
     _run(root, "git", "add", "--force", "--", *files)
     _run(
         root,

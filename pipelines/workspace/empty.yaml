@@ -6,7 +6,7 @@ version: 3
 #   holidays: {kind: videos, source: ../holidays, split: train, splits: {beach: test}}
 corpora: {}                       # HR clips
 
-degradations: []                  # recipes of recipes/degradations.yaml, applied to every corpus
+degradations: []                  # recipes of recipes/degradations.yaml, applied where a training or test reads them
 
 priors: {}                        # models that compute masks or flow
 
@@ -24,9 +24,11 @@ baselines: {}                     # methods that are not trained here
 
 externals: {}                     # other tools: their results, or a command
 
-tests:                            # all experiments and baselines are tested on all of these pairs that they can restore
+tests:                            # the pairs to test on; a method that no suite or claim names is tested on all of them
   corpora: {}
   degradations: []
+
+cells: named                      # test the other methods only where a suite or claim names them; or `all`
 
 suites: {}                        # the tables of the report
 

@@ -8,7 +8,8 @@ from pipelines import params
 from pipelines.support import checkout
 
 _CODE_IN_CHECKOUT = (
-    "    deps:\n      - models\n      - networks\n      - pipelines\n"
+    "    deps:\n      - cells.json\n      - models\n      - networks\n      - params.yaml\n"
+    "      - pipelines\n"
     "      - recipes # each recipe and profile has the fingerprint of its degradation steps\n"
     "      - stages\n"
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -36,6 +37,8 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     test_protocols = [protocols.get(protocol) for protocol in test.protocols]
     protocols.check_mirrored(test_protocols, test.passes.mirrored, f"tests.corpora.{corpus}")
     restored = Store(data("restored", name, corpus, degradation))
+    if results.DEFERRED in restored.about:
+        restored = _restored_now(stage, Restored.model_validate(restored.about), test.passes)
     about = Restored.model_validate(restored.about)
     out = ROOT / "results" / name / corpus / degradation
     label = f"score {name} {corpus} {degradation}"
@@ -96,6 +99,23 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     )
     log(tracked.scores, stage, result, out, loaded)
     end(stage)
+
+
+def _restored_now(stage: Stage, about: Restored, passes: params.Passes) -> Store:
+    """Restore a cell's clips into the work folder, which is deleted when the stage ends."""
+    from stages.restore import restore_clips
+
+    out, work = stage.work / "frames", stage.work / "restoring"
+    if not out.is_dir():
+        print(
+            f"tests.corpora.{about.corpus} has `keep_frames: false`, so {about.method} restores "
+            "its clips whenever they are scored",
+            flush=True,
+        )
+        work.mkdir(exist_ok=True)
+        restore_clips(about, passes, stage, work, out)
+        shutil.rmtree(work)
+    return Store(out)
 
 
 def _needing_truth(names: Sequence[str]) -> dict[str, str]:

@@ -55,7 +55,7 @@ def run(arguments: Namespace) -> None:
                 inputs.results_folder(external, corpus, degradation, ROOT),
                 external,
                 clips,
-                lr.clips,
+                hr.clips,
             )
             guesses = folder.notes
             output_of: Made = folder.made

@@ -10,7 +10,8 @@ from argparse import Namespace
 from pipelines import params
 from pipelines.datasets import locations
 from pipelines.params import controls
-from pipelines.runtime.dvc import readiness
+from pipelines.params.cells import possible_stores
+from pipelines.runtime.dvc import cells_file, readiness
 from stages.common import ROOT, main
 
 
@@ -24,7 +25,11 @@ def run(arguments: Namespace) -> None:
         lines = controls.differences(loaded, claim) or ["nothing"]
         print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)
     locations.link_all(ROOT, loaded)
-    readiness.check(loaded, readiness.all_stages(loaded))
+    unread = possible_stores(loaded).keys() - cells_file.selected(ROOT, loaded).stores.keys()
+    priors = sorted(stage for stage in unread if stage.startswith(("masks@", "flows@")))
+    for stage in priors:
+        print(f"no training or test reads {stage}: to compute it, name it as a target.", flush=True)
+    readiness.check(loaded, [each for each in readiness.all_stages(loaded) if each not in priors])
 
 
 if __name__ == "__main__":

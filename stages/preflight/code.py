@@ -7,16 +7,23 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import experiments
+from pipelines.runtime.dvc import cells_file, experiments
 from pipelines.runtime.migration import lockfile
+from pipelines.support.checkout import CELLS
+from pipelines.support.errors import VSRError
 from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
     """Write the fingerprints of the source code to `data/code`."""
     # This stage runs first, so it reports errors in params.yaml before DVC fails on them.
-    params.load()
+    loaded = params.load()
     lockfile.check_migrated(ROOT)
+    if cells_file.refresh(ROOT, loaded):
+        raise VSRError(
+            f"{CELLS} has only now been updated from params.yaml, as this `dvc` is not the one "
+            "installed with vsr: run the same command again."
+        )
     experiments.prepare(ROOT, os.environ)
     fingerprints.write(ROOT)
 

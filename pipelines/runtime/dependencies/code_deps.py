@@ -66,6 +66,7 @@ OF_STAGES: Mapping[str, Mapping[str, str]] = {
     "start": {DEGRADATIONS: "a flow network is trained on HR clips"},
     # The network's record contains the run key of its training, and so the profile's fingerprint.
     "restore": {DEGRADATIONS: _OF_PROFILES, "pipelines.clips.video": _OF_PROFILES},
+    "score": {"stages.restore": "the restored store of frames that are not kept has its run key"},
     "measure": {DEGRADATIONS: _OF_PROFILES, "pipelines.clips.video": _OF_PROFILES},
 }
 """Further modules that are left out of the fingerprints of individual stages, with the reason."""

@@ -14,10 +14,8 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, nullcontext, suppress
-from functools import partial
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from graphlib import TopologicalSorter
-from itertools import product
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from typing import NamedTuple
@@ -28,11 +26,11 @@ from pipelines.external import inputs
 from pipelines.params import Suite
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import readiness, workspace_lock
-from pipelines.runtime.dvc.display import LineDisplay, display
+from pipelines.runtime.dvc import cells_file, readiness, remote, sources, workspace_lock
+from pipelines.runtime.dvc.display import CACHED, LineDisplay, display
 from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.dvc.targets import downstream, stages_by_method, upstream
 from pipelines.runtime.resources import OWN_CLUSTER
 from pipelines.runtime.shortcuts.fork_server import (
     STAGE_MODULES,
@@ -41,8 +39,8 @@ from pipelines.runtime.shortcuts.fork_server import (
     forked_workers,
     preload,
 )
-from pipelines.support import checkout
-from pipelines.support.errors import VSRError, unknown
+from pipelines.support import checkout, settings
+from pipelines.support.errors import VSRError
 from pipelines.workspace import costs
 
 DVC = "pipelines.runtime.shortcuts.dvc_command"
@@ -83,51 +81,31 @@ _interrupted = threading.Event()
 
 def repro(
     root: Path,
-    jobs: int,
+    jobs: int | None,
     targets: Iterable[str] = (),
     suites: Sequence[Suite] = (),
     *,
     dry: bool = False,
     pull: bool = False,
+    push: bool = False,
     skip_missing: bool = False,
-) -> bool:
-    """Run the outdated stages, `jobs` at a time, and return whether all of them succeeded.
-
-    Holds the workspace lock unless `dry` is set. See `_repro` for the arguments.
-    """
-    if dry:
-        return _repro(root, jobs, targets, suites, dry, pull, skip_missing, -1)
-    # The fork server starts up while DVC reads the stages.
-    server = nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()
-    with workspace_lock.hold(root, " ".join(["vsr repro", *targets])) as lock, server:
-        preload(STAGE_MODULES)
-        return _repro(root, jobs, targets, suites, dry, pull, skip_missing, lock)
-
-
-def _repro(
-    root: Path,
-    jobs: int,
-    targets: Iterable[str],
-    suites: Sequence[Suite],
-    dry: bool,
-    pull: bool,
-    skip_missing: bool,
-    lock: int,
 ) -> bool:
     """Print the outdated stages and their estimated time, then run them.
 
+    Holds the workspace lock unless `dry` is set.
+
     Args:
         root: the workspace.
-        jobs: how many stages may run at a time.
+        jobs: how many stages may run at a time; None for as many as the GPUs have room for.
         targets: stages or methods to reproduce with all their dependencies; empty for the whole
             pipeline. A method stands for the stages
             that create it and test it on the pairs of its `suites`; the report follows last.
         suites: the report's tables. A method that is in none of them is tested on every pair.
         dry: print the plan and run nothing.
         pull: download results that the DVC remote already has.
+        push: upload each stage's results to it when the stage ends.
         skip_missing: leave out the stages whose footage or weights are unavailable, and their
             dependents.
-        lock: file descriptor of the workspace's lock.
 
     Returns:
         Whether all stages succeeded; failed and skipped ones are printed.
@@ -136,75 +114,129 @@ def _repro(
         VSRError: the pipeline cannot be read or has no such target, or a source file is not valid
             Python.
     """
-    fingerprints.write(root)
-    # Other DVC pipelines, which have no recipes, can be run too.
-    has_recipes = (root / params.FILES["methods"]).is_file()
-    loaded = params.load(root / "params.yaml") if has_recipes else None
-    if loaded:
-        _refresh_inputs(root, loaded)
-    graph, todo, reported, has_remote, missing = _selected(
-        root, targets, suites, pull, skip_missing
-    )
-    if skip_missing and not pull:
-        missing |= (
-            {} if dry else _missing_weights(root, jobs, todo - _outdated(graph, set(missing)))
+    targets = list(targets)
+    with ExitStack() as stack:
+        lock = -1
+        if not dry:
+            lock = stack.enter_context(workspace_lock.hold(root, " ".join(["vsr repro", *targets])))
+            # The fork server starts up while DVC reads the stages.
+            if not os.environ.get("RAY_ADDRESS"):
+                stack.enter_context(forked_workers())
+            preload(STAGE_MODULES)
+        loaded = _refresh(root, targets)
+        graph, todo, reported, has_remote, missing = _selected(
+            root, loaded, targets, suites, pull, skip_missing, dry
         )
-        for reason in dict.fromkeys(missing.values()):
-            print(f"missing: {reason}.")
-        reported |= bool(missing) and REPORT in todo
-        todo -= _outdated(graph, set(missing)) | ({CHECK} if missing else set())
-    if not todo and not reported:
-        print("Everything is up to date.")
-        return True
-    everything = todo | ({REPORT} if reported else set())
-    times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
-    print(*summary(graph, everything, times, jobs), sep="\n", flush=True)
-    if retrained := sorted(
-        keys(stage)[0]
-        for stage in todo
-        if stage.startswith(TRAIN) and (root / "data/trained" / keys(stage)[0]).is_dir()
-    ):
+        # Otherwise it is unknown which stages will run, and so need their weights.
+        known = not pull or remote.usable()
+        if skip_missing and known:
+            missing |= {} if dry else _missing_weights(root, todo - downstream(graph, set(missing)))
+            for reason in dict.fromkeys(missing.values()):
+                print(f"missing: {reason}.")
+            reported |= bool(missing) and REPORT in todo
+            todo -= downstream(graph, set(missing)) | ({CHECK} if missing else set())
+        if not todo and not reported:
+            print("Everything is up to date.")
+            return True
+        everything = todo | ({REPORT} if reported else set())
+        times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
+        print(*summary(graph, everything, times, jobs or 1), sep="\n", flush=True)
+        _say_retrained(root, todo)
+        if dry:
+            return True
+        from pipelines.runtime.ray.cluster import preflight
+
+        preflight()
+        if known and not skip_missing and not _are_ready(root, todo):
+            return False
+        if not pull and has_remote:
+            print(
+                "A DVC remote is configured: "
+                "`vsr repro --pull` downloads the results that it already has."
+            )
+        upload = stack.enter_context(remote.uploading(root)) if push else None
+        if not os.environ.get("RAY_ADDRESS"):
+            stack.enter_context(_cluster(todo))
+        jobs = jobs or _room(loaded, todo)
+        environment = _environment(jobs) | {settings.REFRESHED.name: str(root)}
+
+        def reproduce(stage: str) -> int:
+            # A stage before it may have run again, and given the bytes that the remote knows.
+            try:
+                if pull and known and remote.pull(root, graph, [stage]):
+                    shown.line(stage, f"Stage '{stage}'{CACHED}")
+                    return 0
+            except VSRError as error:
+                shown.line(stage, f"error: {error}")
+                return 1
+            status = _reproduce(root, environment, not known, lock, shown, stage)
+            if upload and not status:
+                upload(stage)
+            return status
+
+        with display(graph, everything, times, jobs) as shown:
+            failed, skipped = _run(graph, todo, jobs, reproduce, shown)
+            if reported:
+                failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
+        for stage in sorted(failed):
+            print(f"failed: {stage}")
+        for stage in sorted(skipped):
+            print(f"skipped, as it depends on a failed stage: {stage}")
+    return not failed
+
+
+def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:
+    """Update the generated files that DVC reads, and link this machine's data sets.
+
+    Returns params.yaml, or None for another DVC pipeline, which has no recipes.
+    """
+    fingerprints.write(root)
+    if not (root / params.FILES["methods"]).is_file():
+        return None
+    loaded = params.load(root / "params.yaml")
+    cells_file.refresh(root, loaded, targets)
+    locations.link_all(root, loaded)
+    for name in loaded.externals:
+        inputs.record(loaded, name, root)
+    return loaded
+
+
+def _record_sources(root: Path, loaded: params.Params, stages: Iterable[str]) -> None:
+    """Write the outputs of the `source` stages among `stages`, so that DVC sees what has changed."""
+    corpora = sorted(keys(stage)[0] for stage in stages if kind(stage) == sources.STAGE)
+    sources.record(root, loaded, corpora)
+    for name in corpora:
+        if not (root / loaded.corpora[name].source).is_dir():
+            remote.recall_source(root, name, loaded.corpora[name].source)
+
+
+def _say_retrained(root: Path, todo: Iterable[str]) -> None:
+    names = sorted(keys(stage)[0] for stage in todo if stage.startswith(TRAIN))
+    if retrained := [name for name in names if (root / "data/trained" / name).is_dir()]:
         print(
             "Trained anew from the first step, if what they depend on has changed: "
             f"{', '.join(retrained)}.",
             flush=True,
         )
-    if dry:
-        return True
-    from pipelines.runtime.ray.cluster import preflight
 
-    preflight()
-    # Results from the remote need no weights.
-    if not pull and not skip_missing and not _are_ready(root, jobs, todo):
-        return False
-    if not pull and has_remote:
-        print(
-            "A DVC remote is configured: "
-            "`vsr repro --pull` downloads the results that it already has."
+
+def _room(loaded: params.Params | None, todo: Collection[str]) -> int:
+    """The number of stages that the cluster has room for at a time."""
+    import ray
+
+    from pipelines.runtime.ray import cluster, sizing
+
+    schedules = costs.schedules(loaded) if loaded else {}
+    with nullcontext() if ray.is_initialized() else cluster.connect():
+        jobs = sizing.stages_that_fit(
+            each.batch for name, each in schedules.items() if name in todo
         )
-    with (
-        nullcontext() if os.environ.get("RAY_ADDRESS") else _cluster(todo),
-        display(graph, everything, times, jobs) as shown,
-    ):
-        reproduce = partial(_reproduce, root, _environment(jobs), pull, lock, shown)
-        failed, skipped = _run(graph, todo, jobs, reproduce, shown)
-        if reported:
-            failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
-    for stage in sorted(failed):
-        print(f"failed: {stage}")
-    for stage in sorted(skipped):
-        print(f"skipped, as it depends on a failed stage: {stage}")
-    return not failed
+    if jobs > 1:
+        print(f"The GPUs have room for {jobs} stages at a time; --jobs sets another number.")
+    return jobs
 
 
-def _refresh_inputs(root: Path, loaded: params.Params) -> None:
-    """Link this machine's data sets and record the inputs of external methods, for DVC to hash."""
-    locations.link_all(root, loaded)
-    for name in loaded.externals:
-        inputs.record(loaded, name, root)
-
-
-def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, str]:
+def _missing_weights(root: Path, stages: Iterable[str]) -> dict[str, str]:
     """Run the readiness check, and return the stages with unavailable weights, with the reason.
 
     Raises:
@@ -214,17 +246,17 @@ def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, 
     if not command:
         return {}
     process = subprocess.run(
-        command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True
+        command, cwd=root, env=_environment(1), stdout=subprocess.PIPE, text=True
     )
     if process.returncode:
         raise VSRError("nothing was run: correct the errors above.")
     return dict(json.loads(process.stdout.splitlines()[-1]))
 
 
-def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
+def _are_ready(root: Path, stages: Iterable[str]) -> bool:
     """Return whether the stages have their networks and weights; problems are printed."""
     command = _readiness(root, stages)
-    return not command or not subprocess.run(command, cwd=root, env=_environment(jobs)).returncode
+    return not command or not subprocess.run(command, cwd=root, env=_environment(1)).returncode
 
 
 def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
@@ -263,95 +295,50 @@ class _Selection(NamedTuple):
 
 def _selected(
     root: Path,
+    loaded: params.Params | None,
     targets: Iterable[str],
     suites: Sequence[Suite],
     pull: bool,
-    skip_missing: bool = False,
+    skip_missing: bool,
+    dry: bool,
 ) -> _Selection:
-    """Find the outdated stages that the targets need.
+    """Find the outdated stages that the targets need, and with `pull` download those it can.
 
     DVC's objects, which use a lot of memory, are released before returning.
     """
     with closing(StageGraph(root)) as stages:
         graph = stages.needs
-        methods = _methods(graph, suites)
-        wanted = _upstream(graph, methods, targets) if targets else set(graph)
+        methods = stages_by_method(graph, suites)
+        wanted = upstream(graph, methods, targets) if targets else set(graph)
+        if loaded:
+            _record_sources(root, loaded, wanted)
         changed = stages.changed(wanted | ({REPORT} & graph.keys()))
         # The fingerprints are already refreshed, so a stage that a code edit affects shows as
         # changed itself. The other dependents of the stage `code` need not run.
-        todo = wanted & (changed | _outdated(graph, changed - {fingerprints.STAGE}))
-        if pull:
-            todo.discard(CHECK)
-        # Results from the remote do not need their source footage.
-        if not pull and not skip_missing:
-            stages.check_inputs(todo)
+        todo = wanted & (changed | downstream(graph, changed - {fingerprints.STAGE}))
         # The report depends on all results, so no method depends on it.
         reported = (
             bool(todo or REPORT in changed)
             and REPORT not in todo
             and any(target in methods for target in targets)
         )
-        return _Selection(
-            graph,
-            todo,
-            reported,
-            stages.has_remote,
-            stages.missing_inputs(todo) if skip_missing else {},
-        )
+        if not pull:
+            return _Selection(
+                graph, todo, reported, stages.has_remote, _missing(stages, todo, skip_missing)
+            )
+    # Results from the remote need neither footage nor weights. `readiness` checks the others.
+    if dry or not remote.usable():
+        return _Selection(graph, todo - {CHECK}, reported, True, {})
+    todo -= {CHECK, *remote.pull(root, graph, todo - {CHECK}, first=True)}
+    with closing(StageGraph(root)) as stages:
+        return _Selection(graph, todo, reported, True, _missing(stages, todo, skip_missing))
 
 
-def _outdated(graph: Graph, changed: set[str]) -> set[str]:
-    """The changed stages and all that depend on them."""
-    outdated = set(changed)
-    while dependents := {stage for stage, needs in graph.items() if needs & outdated} - outdated:
-        outdated |= dependents
-    return outdated
-
-
-def _methods(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
-    """Map each method to the stages that train or adopt it and that test it.
-
-    A method that appears in `suites` gets only the test stages of those suites.
-    """
-    listed = {method for suite in suites for method in suite.methods}
-    cells = {
-        cell
-        for suite in suites
-        for cell in product(suite.methods, suite.corpora, suite.degradations)
-    }
-    # Measure stages are named by method and corpus only.
-    wanted = cells | {cell[:2] for cell in cells}
-    methods: dict[str, list[str]] = {}
-    for stage in graph:
-        group, (method, *pair) = kind(stage), keys(stage)
-        tests = group.startswith(("restore", "score", "measure"))
-        if group.startswith(("train", "adopt")) or (
-            tests and (method not in listed or (method, *pair) in wanted)
-        ):
-            methods.setdefault(method, []).append(stage)
-    return methods
-
-
-def _upstream(graph: Graph, methods: Mapping[str, list[str]], targets: Iterable[str]) -> set[str]:
-    """The stages of the targets with all their dependencies."""
-    needed: set[str] = set()
-    queue = [stage for target in targets for stage in _stages_of(graph, methods, target)]
-    while queue:
-        stage = queue.pop()
-        if stage not in needed:
-            needed.add(stage)
-            queue.extend(graph[stage])
-    return needed
-
-
-def _stages_of(graph: Graph, methods: Mapping[str, list[str]], target: str) -> list[str]:
-    """The stages of a target: a method, a stage, or a group such as `train`."""
-    if target in methods:
-        return methods[target]
-    stages = [stage for stage in graph if target in (stage, StageName(stage).group)]
-    if not stages:
-        raise unknown("stage or method", target, [*graph, *methods])
-    return stages
+def _missing(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:
+    """The reason for each stage whose footage is missing; without `skip`, that is a `VSRError`."""
+    if not skip:
+        stages.check_inputs(todo)
+    return stages.missing_inputs(todo) if skip else {}
 
 
 def _run(

@@ -9,8 +9,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines import params
 from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import sources
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.errors import VSRError
@@ -18,6 +20,11 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:
     from dvc.repo import Repo
     from dvc.stage import PipelineStage
+
+
+REFRESHED = (fingerprints.STAGE, sources.STAGE, "guide_external")
+"""The groups of stages that DVC may report as always changed. `vsr repro` refreshes their outputs
+beforehand, so a real change adds another reason."""
 
 
 class StageGraph:
@@ -53,14 +60,11 @@ class StageGraph:
                 reasons = {
                     name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
                 }
-        # DVC always reports the guides of external methods as changed, and `code` too if vsr is
-        # installed. `vsr repro` has refreshed their outputs, so a real change adds another reason.
-        refreshed = (fingerprints.STAGE, "guide_external")
         return {
             name
             for name, changes in reasons.items()
             if changes
-            and not (changes == ["always changed"] and StageName(name).group in refreshed)
+            and not (changes == ["always changed"] and StageName(name).group in REFRESHED)
         }
 
     def check_inputs(self, names: Collection[str]) -> None:
@@ -88,6 +92,8 @@ class StageGraph:
         outputs = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
         output_parents = {folder for path in outputs for folder in path.parents}
         for name in sorted(names, key=lambda name: (StageName(name).group != "ingest", name)):
+            if footage := self._missing_footage(name):
+                yield name, footage
             for needed in self._stages[name].deps:
                 path = Path(needed.fs_path)
                 local = needed.protocol == "local"
@@ -98,6 +104,21 @@ class StageGraph:
                     and not path.exists()
                 ):
                     yield name, str(needed.def_path)
+
+    def _missing_footage(self, name: str) -> str | None:
+        """The `source` that a stage has to read, if it has a checksum file and does not exist."""
+        stage = StageName(name)
+        checksum = self._stages.get(f"{sources.STAGE}@{stage.key}")
+        if checksum is None or stage.group not in (sources.STAGE, "ingest", "given"):
+            return None
+        corpus = params.load(self._root / "params.yaml").corpora[stage.key]
+        if (self._root / corpus.source).exists():
+            return None
+        if not (self._root / sources.checksum_file(stage.key)).is_file():
+            return corpus.source
+        has_lr = isinstance(corpus, params.Pairs | params.Unpaired)
+        reads = stage.group == "ingest" or (stage.group == "given" and has_lr)
+        return corpus.source if reads and self.changed([name]) else None
 
     def close(self) -> None:
         """Release the files that DVC holds open."""

@@ -39,8 +39,10 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
         backup = backup or journal.begin(root, planned)
         journal.apply(root, planned, backup)
         creation.ensure_repository(root)
-        outdated = lock_update.relock(root, planned.kept, work.interrupted(root).values())
-        for line in work.carry_over(root, lockfile.read(backup), planned.fingerprints):
+        before = lockfile.read(backup)
+        made = [name for name, entry in before.items() if lockfile.is_before_cells(entry)]
+        outdated = lock_update.relock(root, planned.kept, work.interrupted(root).values(), made)
+        for line in work.carry_over(root, before, planned.fingerprints):
             say(line)
         journal.finish(backup)
     outdated += planned.edited

@@ -13,9 +13,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines import params
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import cells_file
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.migration import lock1, lock2, lockfile
+from pipelines.runtime.migration import lock1, lock2, lock3, lockfile
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -27,7 +29,9 @@ _PLACEHOLDERS = ("scratch", "in_step", "guide")
 """The groups of near-instant stages that trainings depend on, in dependency order."""
 
 
-def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> list[str]:
+def relock(
+    root: Path, kept: Collection[str], interrupted: Collection[str], made: Collection[str]
+) -> list[str]:
     """Convert dvc.lock and run the placeholder stages that trainings depend on.
 
     It is safe to call again after an interruption.
@@ -36,6 +40,7 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         root: the workspace.
         kept: the version 1 stages whose outputs stay valid, from `lock1.unchanged`.
         interrupted: the stages of unfinished trainings.
+        made: the stages that the earlier release ran.
 
     Returns:
         The names of the finished training stages that are still outdated afterwards.
@@ -45,6 +50,10 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
     """
     fingerprints.write(root)
     entries = lock2.convert(lockfile.read(root), root)
+    loaded = params.load(root / "params.yaml")
+    checksums = lock3.convert(entries, root, loaded)
+    # Earlier releases made all cells and splits. They stay, whatever params.yaml now selects.
+    cells_file.keep(root, loaded, made)
     with _repository(root) as repo:
         stages = _stages(repo)
         graph = repo.index.graph
@@ -70,7 +79,7 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         ]
     with _repository(root) as repo:
         _cache_outputs(repo)
-    _reproduce(root, [fingerprints.STAGE, *runnable])
+    _reproduce(root, [fingerprints.STAGE, *checksums, *runnable])
     if kept:
         entries = lockfile.read(root)
         with _repository(root) as repo:
@@ -78,7 +87,9 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         lockfile.write(root, entries)
     with _repository(root) as repo:
         stages = _stages(repo)
-        changed = {name for name in needed - {fingerprints.STAGE} if stages[name].changed()}
+        changed = {
+            name for name in needed - {fingerprints.STAGE, *checksums} if stages[name].changed()
+        }
         return sorted(
             stage.name
             for stage in trainings

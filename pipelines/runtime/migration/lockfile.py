@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from pipelines.support import atomic
+from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 
 LOCK = Path("dvc.lock")
@@ -64,15 +65,9 @@ def check_migrated(root: Path) -> None:
 
 
 def has_old_graph(root: Path) -> bool:
-    """Whether dvc.yaml is too old to see edits of degradation steps, or of the workspace's claims."""
-    graph, choices = (
-        file.read_bytes() if file.is_file() else b""
-        for file in (root / GRAPH, root / "params.yaml")
-    )
-    needed = [b"data/code/recipes/"]
-    if re.search(rb"^claims:", choices, re.MULTILINE):
-        needed.append(b"- params.yaml:")
-    return b"data/code/stages/degrade.json" in graph and not all(part in graph for part in needed)
+    """Whether dvc.yaml is that of a release before 0.7, which did not read cells.json."""
+    graph = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
+    return b"data/code/stages/degrade.json" in graph and CELLS.name.encode() not in graph
 
 
 def write(root: Path, entries: Entries) -> None:
@@ -122,6 +117,11 @@ def released_code(entry: Entry) -> dict[str, str]:
         if path.startswith("data/code/")
     }
     return {path: md5 for path, md5 in hashes.items() if (path, md5) in released()}
+
+
+def is_before_cells(entry: Entry) -> bool:
+    """Whether a release up to 0.6 wrote a dvc.lock entry."""
+    return bool(version(entry) or released_code(entry))
 
 
 def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:

@@ -56,11 +56,11 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
             "address such as s3://bucket/prefix, and check its keys."
         ) from error
 
-    uploaded = _version(checkpoint)
+    uploaded = reported = _version(checkpoint)
 
     def upload() -> None:
-        """Upload the checkpoint if it has changed since the last attempt."""
-        nonlocal uploaded
+        """Upload the checkpoint if it has changed since the last upload."""
+        nonlocal uploaded, reported
         if (version := _version(checkpoint)) == uploaded:
             return
         try:
@@ -71,11 +71,14 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
                 destination_filesystem=store,
             )
         except OSError as error:
-            say(
-                f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training "
-                "continues"
-            )
-        uploaded = version
+            if version != reported:
+                say(
+                    f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training "
+                    "continues"
+                )
+            reported = version
+        else:
+            uploaded = version
 
     with repeating(upload, _SECONDS):
         yield

@@ -43,23 +43,25 @@ def install() -> None:
         """
         if root := checkout.workspace_here():
             from pipelines import params
-            from pipelines.runtime.dvc import experiments
+            from pipelines.runtime.dvc import cells_file, experiments
 
             with _as_error_of_dvc():
-                params.load(root / "params.yaml")
+                cells_file.refresh(root, params.load(root / "params.yaml"))
             run_env = run_env | {experiments.PATCHED: "1"}
         pack(queue, *arguments, run_env=run_env, **options)
 
     def repro_args(repo: Any) -> Any:
-        """Call `experiments.prepare` in the experiment's folder before any stage runs.
+        """Refresh the cells and links in the experiment's folder before any stage runs.
 
         The stage `code` does the same, but DVC may skip that stage.
         """
         arguments, options = unpack(repo)
         if root := checkout.workspace_here():
-            from pipelines.runtime.dvc import experiments
+            from pipelines import params
+            from pipelines.runtime.dvc import cells_file, experiments
 
             with _as_error_of_dvc():
+                cells_file.refresh(root, params.load(root / "params.yaml"))
                 experiments.prepare(root, options.get("run_env", {}))
         return arguments, options
 

@@ -20,7 +20,6 @@ import models
 from models import Network
 from pipelines import weights
 from pipelines.params import Passes
-from pipelines.restoring import measure as measuring
 from pipelines.restoring.measure import (
     FRAMES,
     WARM_UP,
@@ -30,6 +29,7 @@ from pipelines.restoring.measure import (
     measure,
     prepare,
 )
+from pipelines.restoring.measure import timing as measuring
 from pipelines.results import Timing
 
 BLOCK = 2**26
@@ -42,6 +42,7 @@ one.
 def _undisturbed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Other tests run beside these, which count the passes of one attempt."""
     monkeypatch.setattr(measuring.Watch, "disturbed", lambda self: False)
+    monkeypatch.setattr(measuring, "REPEAT_SECONDS", 10.0)  # whatever else the machine does
 
 
 class Whole(Network):

@@ -26,8 +26,9 @@ from pipelines.runtime.dvc import repro as module
 from pipelines.runtime.dvc.cleanup import clean
 from pipelines.runtime.dvc.display import display
 from pipelines.runtime.dvc.plan import Times
-from pipelines.runtime.dvc.repro import Graph, _methods, _reproduce, _run, _startable, repro
+from pipelines.runtime.dvc.repro import Graph, _reproduce, _run, _startable, repro
 from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.dvc.targets import stages_by_method
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.errors import VSRError
 from tests.support import forking
@@ -457,7 +458,7 @@ def test_a_method_by_its_name_is_tested_where_a_suite_shows_it() -> None:
             [tests[0], tests[2]],
         ),
     ):
-        assert _methods(graph, suites) == {"first": [*made, *tested]}
+        assert stages_by_method(graph, suites) == {"first": [*made, *tested]}
 
 
 def test_nothing_runs_beside_a_measurement() -> None:

@@ -1,0 +1,151 @@
+"""Selects the work that params.yaml asks for: its cells, and the LR clips and priors they read.
+
+A *cell* is one method on one test pair.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from itertools import product
+
+from pipelines.params import GIVEN, Pairs, Params, Split, Unpaired, splits
+from pipelines.params.references import IN_STEP
+
+Pair = tuple[str, str]
+Cell = tuple[str, str, str]
+
+
+@dataclass
+class Selection:
+    """The stages that depend on what is tested.
+
+    Attributes:
+        cells: (method, corpus, degradation) to restore and score.
+        measured: (method, corpus) to measure.
+        stores: the stages that make LR clips and priors, by name. The value is the only split that
+            is read, or None for all clips.
+    """
+
+    cells: list[Cell]
+    measured: list[Pair]
+    stores: dict[str, Split | None]
+
+    def stages(self, loaded: Params) -> set[str]:
+        """The names of all these stages."""
+        return {
+            *(name for cell in self.cells for name in _of_cell(loaded, cell)),
+            *(loaded.stage("measure", *each) for each in self.measured),
+            *self.stores,
+        }
+
+
+def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
+    """Select the stages that params.yaml needs.
+
+    `targets` names further stages. Those of LR clips and priors then cover all splits. Names that
+    params.yaml cannot give a stage are ignored.
+    """
+    suites = [*loaded.suites.values(), *map(loaded.suite_of, loaded.claims)]
+    named = {
+        cell
+        for suite in (suites if loaded.cells == "named" else ())
+        for cell in product(suite.methods, suite.corpora, suite.degradations)
+    }
+    restricted = {method for method, _, _ in named}
+    cells = [
+        cell
+        for cell in product(loaded.tested, loaded.tests.corpora, loaded.tests.degradations)
+        if cell in named
+        or cell[0] not in restricted
+        or any(name in targets for name in _of_cell(loaded, cell))
+    ]
+    tested = {cell[:2] for cell in cells}
+    measured = [
+        each
+        for each in product(loaded.tested, loaded.tests.corpora)
+        if each in tested or each[0] not in restricted or loaded.stage("measure", *each) in targets
+    ]
+    return Selection(cells, measured, _stores(loaded, cells, targets))
+
+
+def possible_stores(loaded: Params) -> dict[str, str]:
+    """Map every stage that could make LR clips or priors to its corpus."""
+    return {
+        **{
+            _lr_stage(corpus, degradation): corpus
+            for corpus in loaded.corpora
+            for degradation in (GIVEN, IN_STEP, *loaded.degradations)
+        },
+        **{f"masks@{key}": entry.corpus for key, entry in loaded.masks.items()},
+        **{f"flows@{key}": entry.corpus for key, entry in loaded.flows.items()},
+    }
+
+
+def _of_cell(loaded: Params, cell: Cell) -> tuple[str, str]:
+    return loaded.stage("restore", *cell), loaded.stage("score", *cell)
+
+
+def _lr_stage(corpus: str, degradation: str) -> str:
+    if degradation in (GIVEN, IN_STEP):
+        return f"{degradation}@{corpus}"
+    return f"degrade@{corpus}-{degradation}"
+
+
+def _readers(loaded: Params, cells: list[Cell]) -> Iterator[tuple[str, Pair, bool]]:
+    """Yield each method with a pair that it reads, and whether it needs all splits of it.
+
+    A training gets all splits, so that its inputs stay the same when another split is tested.
+    """
+    for method, corpus, degradation in cells:
+        yield method, (corpus, degradation), False
+    initial = {
+        *(each.start for each in loaded.experiments.values()),
+        *(each.start for each in loaded.latents.values()),
+        *(name for each in loaded.joins.values() for name in (each.first, each.second)),
+    }
+    for name, each in loaded.experiments.items():
+        trains = loaded.methods[each.method][each.profile].training is not None
+        yield name, (each.corpus, each.degradation), trains or name in initial
+
+
+def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict[str, Split | None]:
+    """Compute `Selection.stores`."""
+    possible = possible_stores(loaded)
+    priors = {f"masks@{key}": entry for key, entry in loaded.masks.items()}
+    priors |= {f"flows@{key}": entry for key, entry in loaded.flows.items()}
+    computing = {(each.prior, each.corpus, each.degradation): name for name, each in priors.items()}
+    taken = {name: getattr(each, "prior", "") for name, each in loaded.tested.items()}
+    whole = dict.fromkeys(targets, True)
+
+    def read(stage: str, all_splits: bool) -> None:
+        whole[stage] = whole.get(stage, False) or all_splits
+
+    for method, pair, all_splits in _readers(loaded, cells):
+        read(_lr_stage(*pair), all_splits)
+        if stage := computing.get((taken[method], *pair)):
+            read(stage, all_splits)
+    for name, corpus in loaded.corpora.items():
+        if isinstance(corpus, Pairs | Unpaired):
+            read(_lr_stage(name, GIVEN), True)
+    if loaded.cells != "named":
+        listed = [_lr_stage(*pair) for pair in product(loaded.corpora, loaded.degradations)]
+        whole = dict.fromkeys([*listed, *priors], True) | whole
+    for stage, entry in priors.items():
+        # A method's guide depends on the folder of its prior, so one stage has to make it.
+        made = {priors[name].prior for name in whole.keys() & priors.keys()}
+        if entry.prior in taken.values() and entry.prior not in made:
+            read(stage, False)
+        if stage in whole and entry.degradation:
+            read(_lr_stage(entry.corpus, entry.degradation), whole[stage])
+    return {
+        stage: None if whole[stage] else _tested_split(loaded, corpus)
+        for stage, corpus in possible.items()
+        if stage in whole
+    }
+
+
+def _tested_split(loaded: Params, corpus: str) -> Split | None:
+    """The tested split of a corpus that has others too; else None."""
+    test = loaded.tests.corpora.get(corpus)
+    return test.split if test and splits(loaded.corpora[corpus]) > {test.split} else None

@@ -1,0 +1,156 @@
+"""The checksum of a folder of footage, from one walk and one reading of each new file."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import sqlite3
+import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+
+from pipelines.runtime.resources import cores
+from pipelines.support.errors import VSRError
+
+_IGNORED = {".git", ".hg", ".dvc"}
+_BATCH_FILES, _BATCH_BYTES = 4096, 2**28
+"""The most work that a thread does at a time, and that an interruption loses."""
+_THREADED_BYTES = 2**16
+"""Below this mean file size, threads only wait for each other."""
+_PROGRESS_SECONDS = 5.0
+_ALL = b""
+"""The path under which the checksum of the whole folder is remembered."""
+
+File = tuple[str, str, int]
+"""A file's path in the folder, a stamp that changes whenever it is written, and its size."""
+
+_md5 = partial(hashlib.md5, usedforsecurity=False)
+
+
+def folder_hash(folder: Path, memory: Path, label: str) -> str:
+    """Hash the names and contents of all files below a folder.
+
+    The result is DVC's hash of the folder, which earlier releases recorded, except that links to
+    folders are followed.
+
+    Args:
+        memory: an SQLite file for the hashes of single files. It only saves time.
+        label: the prefix of the progress lines.
+
+    Raises:
+        VSRError: a file or folder cannot be read.
+    """
+    say = _reporter(label)
+    try:
+        files: list[File] = []
+        for batch in _walk(str(folder), "", {*map(str, folder.resolve().parents)}):
+            files += batch
+            say(f"found {len(files):,} files")
+        files.sort()
+        listing = _md5(os.fsencode("\0".join(f"{path}\0{stamp}" for path, stamp, _ in files)))
+        with closing(_opened(memory)) as known:
+            query = "SELECT md5 FROM files WHERE path = ? AND stamp = ?"
+            if row := known.execute(query, (_ALL, listing.hexdigest())).fetchone():
+                return str(row[0])
+            hashes = _hashes(str(folder), files, known, say)
+            entries = [{"md5": hashes[path], "relpath": path} for path, _, _ in files]
+            checksum = f"{_md5(json.dumps(entries).encode()).hexdigest()}.dir"
+            _remember(known, [(_ALL, listing.hexdigest(), checksum)])
+    except OSError as error:
+        raise VSRError(
+            f"{error.filename} cannot be read ({error.strerror}): check the path and its permissions."
+        ) from error
+    return checksum
+
+
+def _walk(folder: str, prefix: str, above: set[str]) -> Iterator[list[File]]:
+    """Yield the files of each folder. A link to one of the real paths `above` is not followed."""
+    files, folders = [], []
+    with os.scandir(folder) as entries:
+        for entry in entries:
+            if entry.is_file():
+                status = entry.stat()
+                stamp = f"{status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
+                files.append((prefix + entry.name, stamp, status.st_size))
+            elif entry.is_dir() and entry.name not in _IGNORED:
+                folders.append(entry)
+    yield files
+    if folders:
+        above = above | {os.path.realpath(folder)}
+    for entry in folders:
+        loops = entry.is_symlink() and os.path.realpath(entry.path) in above
+        # A disk's `lost+found` is unreadable. `ingest` reports such a folder if it needs it.
+        if not loops and os.access(entry.path, os.R_OK):
+            yield from _walk(entry.path, f"{prefix}{entry.name}/", above)
+
+
+def _hashes(
+    folder: str, files: list[File], known: sqlite3.Connection, say: Callable[[str], None]
+) -> dict[str, str]:
+    """The MD5 of each file by path. Only those whose stamp is not `known` are read."""
+    stamps = {path: stamp for path, stamp, _ in files}
+    hashes = {
+        path: md5
+        for encoded, stamp, md5 in known.execute("SELECT * FROM files")
+        if stamps.get(path := os.fsdecode(encoded)) == stamp
+    }
+    new = [file for file in files if file[0] not in hashes]
+    mean = sum(size for _, _, size in new) // max(1, len(new))
+    step = max(1, min(_BATCH_FILES, _BATCH_BYTES // max(1, mean)))
+
+    def read(start: int) -> dict[str, str]:
+        return {path: _of_file(f"{folder}/{path}") for path, _, _ in new[start : start + step]}
+
+    with ExitStack() as stack:
+        threads = ThreadPoolExecutor(cores() if mean >= _THREADED_BYTES else 1)
+        stack.callback(threads.shutdown, cancel_futures=True)
+        for batch in threads.map(read, range(0, len(new), step)):
+            hashes |= batch
+            _remember(known, [(os.fsencode(path), stamps[path], batch[path]) for path in batch])
+            say(f"hashed {len(hashes):,} of {len(files):,} files")
+    return hashes
+
+
+def _of_file(path: str) -> str:
+    digest = _md5()
+    with open(path, "rb", buffering=0) as file:
+        while chunk := file.read(2**16):
+            digest.update(chunk)
+    return digest.hexdigest()
+
+
+def _opened(memory: Path) -> sqlite3.Connection:
+    memory.parent.mkdir(parents=True, exist_ok=True)
+    known = sqlite3.connect(memory, timeout=600)
+    try:
+        known.execute(
+            "CREATE TABLE IF NOT EXISTS files (path PRIMARY KEY, stamp, md5) WITHOUT ROWID"
+        )
+    except sqlite3.DatabaseError as error:
+        known.close()
+        raise VSRError(f"{memory} cannot be used ({error}): delete it.") from error
+    return known
+
+
+def _remember(known: sqlite3.Connection, rows: list[tuple[bytes, str, str]]) -> None:
+    with known:
+        known.executemany("REPLACE INTO files VALUES (?, ?, ?)", rows)
+
+
+def _reporter(label: str) -> Callable[[str], None]:
+    """Return a function that prints its text if the last line is some seconds old."""
+    began = time.monotonic()
+    due = began + 1
+
+    def say(text: str) -> None:
+        nonlocal due
+        if (now := time.monotonic()) >= due:
+            print(f"{label}: {text}", file=sys.stderr, flush=True)
+            due = now + max(_PROGRESS_SECONDS, (now - began) / 20)
+
+    return say

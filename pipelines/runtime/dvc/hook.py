@@ -1,0 +1,31 @@
+"""Prepares a workspace when a `dvc` command starts in it, before DVC has read any file."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from pipelines import params
+from pipelines.runtime.dvc import cells_file, sources
+from pipelines.support.errors import VSRError
+
+
+def prepare(root: Path, words: Sequence[str]) -> None:
+    """Refresh cells.json for the command line `words`, and the checksums of footage if it would
+    skip the stage `source`.
+
+    Errors are left to the stages `code` and `source`, which meet them again, so that commands such
+    as `dvc checkout` still work with an invalid params.yaml.
+    """
+    if not cells_file.is_used(root):
+        return
+    given = set(words)
+    runs = bool(given & {"repro", "run"})
+    with suppress(VSRError, OSError):
+        loaded = params.load(root / "params.yaml")
+        cells_file.refresh(root, loaded, words if runs else ())
+        ingests = any(word.rpartition(":")[2].startswith(("ingest", "given")) for word in words)
+        skips = ingests and given & {"-s", "-sf", "-fs", "--single-item", "--downstream"}
+        if skips or given & {"status", "commit", "--dry"}:
+            sources.record(root, loaded, loaded.corpora)

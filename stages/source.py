@@ -1,0 +1,32 @@
+"""Stage `source`: records the checksum of a corpus's local footage, on which `ingest` depends."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from pipelines import params
+from pipelines.datasets.locations import how_to_get
+from pipelines.runtime.dvc import remote, sources
+from pipelines.support import settings
+from pipelines.support.errors import VSRError
+from stages.common import ROOT, main
+
+
+def run(arguments: Namespace) -> None:
+    """Write `data/sources/<corpus>.json`. Without the footage, it is the one of dvc.lock."""
+    name = arguments.corpus
+    loaded = params.load()
+    source = params.entry("corpus", loaded.corpora, name).source
+    if settings.REFRESHED.get() == str(ROOT) and (ROOT / sources.checksum_file(name)).is_file():
+        return
+    sources.record(ROOT, loaded, [name])
+    if (ROOT / source).is_dir():
+        return
+    if (ROOT / source).exists():
+        raise VSRError(f"{source} is not a folder: give a folder of clips.")
+    if not remote.recall_source(ROOT, name, source):
+        raise VSRError(f"ingest@{name} needs {source}, which does not exist: {how_to_get(source)}.")
+
+
+if __name__ == "__main__":
+    main(run, "corpus", about="Record the checksum of a corpus's footage.")

@@ -7,6 +7,7 @@ them.
 from __future__ import annotations
 
 import json
+import math
 import platform
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
@@ -20,6 +21,7 @@ import pyarrow.parquet as pq
 from pipelines.clips.storage.layout import (
     ABOUT,
     MANIFEST,
+    READ_OPTIONS,
     VERSION,
     Clip,
     ClipAttributes,
@@ -118,7 +120,7 @@ class Store:
                 f"{self.path} has no clips, because its corpus provides none: "
                 "choose another corpus."
             )
-        clips = [clip for clip in self.clips.values() if clip.attributes.split == name]
+        clips = [self.clips[clip] for clip in self.names(name)]
         if not clips:
             raise unknown(
                 f"split of {self.path}",
@@ -177,7 +179,9 @@ class Store:
         if file not in self._readers:
             local_path = files.local(self.path / file)
             try:
-                self._readers[file] = pa.ipc.open_file(pa.memory_map(str(local_path)))
+                self._readers[file] = pa.ipc.open_file(
+                    pa.memory_map(str(local_path)), options=READ_OPTIONS
+                )
             except (pa.ArrowException, OSError) as error:
                 raise _damaged(self.path / file, local_path, error) from error
             if files.is_remote() and len(self._readers) > _MAX_OPEN:
@@ -201,11 +205,11 @@ class Store:
         shape = batch.column(f"{column}.shape")[0].as_py()
         raw = batch.column(column).buffers()[2]
         if dtype == "bool":
-            count = int(np.prod(shape, dtype=np.int64))
+            count = math.prod(shape)
             return (
                 np.unpackbits(np.frombuffer(raw, np.uint8), count=count).astype(bool).reshape(shape)
             )
-        array = np.frombuffer(raw, dtype, count=int(np.prod(shape, dtype=np.int64))).reshape(shape)
+        array = np.frombuffer(raw, dtype, count=math.prod(shape)).reshape(shape)
         return sums(array) if b"predictor" in metadata else array
 
     def _decode(self, view: np.ndarray, clip: str, column: str) -> np.ndarray:

@@ -37,6 +37,9 @@ the key would change the hashes of stores, on which trainings depend.
 ABOUT = b"about"
 """The key of `Store.about` in the manifest's metadata."""
 
+READ_OPTIONS = pa.ipc.IpcReadOptions(use_threads=False)
+"""A frame has one large buffer, so threads would only add the time of waking them."""
+
 Frame = Mapping[str, np.ndarray]
 """The arrays of one frame by column, e.g. `{"rgb": (H, W, 3) uint8}`."""
 

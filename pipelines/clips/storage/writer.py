@@ -8,7 +8,8 @@ import json
 import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
+from functools import lru_cache
 from pathlib import Path
 from types import TracebackType
 
@@ -17,6 +18,7 @@ import pyarrow as pa
 
 from pipelines.clips.storage.layout import (
     MANIFEST,
+    READ_OPTIONS,
     Clip,
     ClipAttributes,
     Frame,
@@ -31,6 +33,9 @@ SHARD_BYTES = 256 * 2**20
 """Maximum size of a shard (one Arrow file) that holds more than one clip."""
 
 _CODEC, _LEVEL = "zstd", 1  # higher levels save 10% and take several times as long
+
+_MAGIC_BYTES = 8
+"""The length of what precedes the stream in an Arrow file."""
 
 Shards = Mapping[Path, Sequence[Path]]
 """Maps each shard to be written to the files of its clips, in order."""
@@ -104,12 +109,7 @@ class ClipWriter:
             self._hash.update(f"{name} {dtype} {shape}".encode())
             self._hash.update(raw.data)
             stored = differences(raw) if self._predicted(dtype) else raw
-            columns += [
-                _binary(stored),
-                pa.ListArray.from_arrays(
-                    arrow_array([0, len(shape)], pa.int32()), arrow_array(shape, pa.int32())
-                ),
-            ]
+            columns += [_binary(stored), _shape(shape)]
         self._writer.write_batch(pa.record_batch(columns, schema=self._schema))
         self.frames += 1
 
@@ -127,7 +127,9 @@ class ClipWriter:
         self._writer = None
         clip = Clip(self.name, self.frames, attributes, self._hash.hexdigest())
         os.replace(self._partial, self.path)
-        write(self.path.with_suffix(".json"), json.dumps(asdict(clip), sort_keys=True).encode())
+        write(
+            self.path.with_suffix(".json"), json.dumps(clip, default=vars, sort_keys=True).encode()
+        )
         return clip
 
     def discard(self) -> None:
@@ -203,10 +205,9 @@ def join(shards: Shards) -> None:
         with _new_file(target, _schema(paths[0])) as writer:
             # Open one file at a time, because there may be thousands of small clips.
             for path in paths:
-                with pa.memory_map(str(path)) as source:
-                    reader = pa.ipc.open_file(source)
-                    for index in range(reader.num_record_batches):
-                        writer.write_batch(reader.get_batch(index))
+                with _batches(path) as reader:
+                    for batch in reader:
+                        writer.write_batch(batch)
 
 
 def assemble(
@@ -250,7 +251,9 @@ def assemble(
 def _new_file(path: Path, schema: pa.Schema) -> pa.ipc.RecordBatchFileWriter:
     """Open an Arrow file for writing, compressed if the metadata of a column says so."""
     compressed = any(b"compression" in (field.metadata or {}) for field in schema)
-    options = pa.ipc.IpcWriteOptions(compression=pa.Codec(_CODEC, _LEVEL) if compressed else None)
+    options = pa.ipc.IpcWriteOptions(
+        compression=pa.Codec(_CODEC, _LEVEL) if compressed else None, use_threads=False
+    )
     return pa.ipc.new_file(path, schema, options=options)
 
 
@@ -258,6 +261,14 @@ def _binary(raw: np.ndarray) -> pa.Array:
     """A binary Arrow array with one value, which shares the memory of `raw`."""
     offsets = np.array([0, raw.nbytes], np.int32)
     return pa.Array.from_buffers(pa.binary(), 1, [None, pa.py_buffer(offsets), pa.py_buffer(raw)])
+
+
+@lru_cache(maxsize=64)
+def _shape(shape: tuple[int, ...]) -> pa.Array:
+    """An Arrow array whose one value is the list `shape`."""
+    return pa.ListArray.from_arrays(
+        arrow_array([0, len(shape)], pa.int32()), arrow_array(shape, pa.int32())
+    )
 
 
 def _shards(folder: Path, names: Iterable[str]) -> Iterator[list[tuple[Clip, Path]]]:
@@ -284,8 +295,16 @@ def _shards(folder: Path, names: Iterable[str]) -> Iterator[list[tuple[Clip, Pat
 
 
 def _schema(path: Path) -> pa.Schema:
+    with _batches(path) as reader:
+        return reader.schema
+
+
+@contextlib.contextmanager
+def _batches(path: Path) -> Iterator[pa.ipc.RecordBatchStreamReader]:
+    """Read an Arrow file as the stream that it contains. `open_file` would wait for another thread."""
     with pa.memory_map(str(path)) as source:
-        return pa.ipc.open_file(source).schema
+        source.seek(_MAGIC_BYTES)
+        yield pa.ipc.open_stream(source, options=READ_OPTIONS)
 
 
 def _link(source: Path, target: Path) -> None:

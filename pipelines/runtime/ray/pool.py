@@ -15,7 +15,7 @@ import os
 import re
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -62,6 +62,13 @@ the stage's first clip, so its later pools do not wait again.
 
 _COUNT_SECONDS = 1.0
 """The interval at which actors write their clip's frame count, and the driver reads it."""
+
+
+_CALL_SECONDS, _MAX_CLIPS = 0.25, 64
+"""Quick clips share a call of about this duration, since a call costs as much as a tiny clip.
+
+They do so only while at least `_MAX_CLIPS` wait for each actor, so that all actors end together.
+"""
 
 
 @dataclass(frozen=True)
@@ -151,9 +158,10 @@ class _Actor(Generic[Job, Result]):
         with self._counting(attempt):
             yield from self._worker(job)
 
-    def write(self, clip: str, job: Job, attempt: int) -> Result:
-        """Process a clip, write it to the driver's disk, and return its one result.
+    def write(self, clip: str, job: Job, attempt: int, more: Mapping[str, Job]) -> list[Result]:
+        """Process clips, write them to the driver's disk, and return one result for each.
 
+        After `clip`, it takes as many of `more` as succeed within `_CALL_SECONDS`.
         This is not a generator, because a stream of one result costs the driver twice as much time
         as a plain call.
         """
@@ -161,8 +169,13 @@ class _Actor(Generic[Job, Result]):
         if self._writer is None:
             _check_gpu()
             self._writer = self._direct.factory()
+        end = time.monotonic() + _CALL_SECONDS
         with self._counting(attempt):
-            return self._writer(clip, job)
+            results = [self._writer(clip, job)]
+        with suppress(Exception):  # that clip is the first of a later call, which reports its error
+            for other in itertools.takewhile(lambda _: time.monotonic() < end, more):
+                results.append(self._writer(other, more[other]))
+        return results
 
     def _counting(self, attempt: int) -> AbstractContextManager[None]:
         return (
@@ -249,6 +262,7 @@ class _Attempt:
         alone: whether this was the pool's only actor throughout the attempt.
         count: the clip's frame count in the progress lines.
         received: the number of frames that the sink has received.
+        more: further clips that the actor may write in the same call.
     """
 
     clip: str
@@ -258,6 +272,7 @@ class _Attempt:
     alone: bool
     count: ClipCount
     received: int = 0
+    more: Sequence[str] = ()
 
 
 class Pool(Generic[Job, Result]):
@@ -306,6 +321,7 @@ class Pool(Generic[Job, Result]):
         self._deaths: Counter[str] = Counter()
         self._memory_kills: Counter[str] = Counter()
         self._failed_starts = 0
+        self._offered = 0
         self._numbers = itertools.count()
         self._counts_read = time.monotonic()
 
@@ -361,6 +377,9 @@ class Pool(Generic[Job, Result]):
         clip = attempt.clip
         try:
             value = ray.get(next(call) if isinstance(call, ObjectRefGenerator) else call)
+            if attempt.writes:
+                value, *others = value
+                self._receive_more(attempt, others)
             attempt.received += self._sink.receive(clip, value)
         except StopIteration:
             self._finish(attempt)
@@ -396,6 +415,16 @@ class Pool(Generic[Job, Result]):
                     int(_count_file(self._direct.folder, attempt.number).read_bytes())
                 )
 
+    def _receive_more(self, attempt: _Attempt, values: Sequence[Result]) -> None:
+        """Finish the further clips of a call that have `values`, and queue the others again."""
+        clips, attempt.more = attempt.more, ()
+        self.waiting.extendleft(reversed(clips[len(values) :]))
+        self._offered = min(_MAX_CLIPS, 2 * len(values) + 1)
+        for clip, value in zip(clips, values, strict=False):
+            frames = self._sink.receive(clip, value)
+            self._sink.done(clip)
+            ClipCount(self._progress, self._lengths.get(clip)).finish(frames)
+
     def _finish(self, attempt: _Attempt) -> None:
         self._sink.done(attempt.clip)
         attempt.count.finish(attempt.received)
@@ -403,6 +432,7 @@ class Pool(Generic[Job, Result]):
         self._assign(attempt.actor, attempt.writes)
 
     def _drop(self, attempt: _Attempt) -> None:
+        self.waiting.extendleft(reversed(attempt.more))
         self._sink.drop(attempt.clip)
         attempt.count.drop()
         self._remove_count(attempt)
@@ -436,7 +466,11 @@ class Pool(Generic[Job, Result]):
             attempt = _Attempt(clip, next(self._numbers), actor, writes, not self._actors(), count)
             job = self._jobs[attempt.clip]
             if writes:
-                call = actor.write.remote(attempt.clip, job, attempt.number)
+                # After a death, only single clips show which of them causes it.
+                if len(self.waiting) >= _MAX_CLIPS * self._max_actors and not self._deaths:
+                    attempt.more = [self.waiting.popleft() for _ in range(self._offered)]
+                more = {other: self._jobs[other] for other in attempt.more}
+                call = actor.write.remote(attempt.clip, job, attempt.number, more)
             else:
                 stream = actor.stream.options(
                     num_returns="streaming", _generator_backpressure_num_objects=_MAX_BUFFERED

@@ -2,13 +2,14 @@
 # make benchmark the seven systems and pretrained networks on Vid4, in a workspace of its own
 # make test      style, types and the quick tests, in five minutes
 # make test-slow the other tests, and a job on a local cluster
+# make test-cluster a job on separate hosts, as root; FORM=long adds real footage and outages
 # make test-long the long forms of tests
 # make chaos     a small run repeated under random kills, for half an hour or fifty of them
 # make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
 # make ui        MLflow on http://127.0.0.1:5000
-.PHONY: setup benchmark demo demo-all test types tests test-slow test-long chaos docs bench ui clean
+.PHONY: setup benchmark demo demo-all test types tests test-slow test-cluster test-long chaos docs bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -78,7 +79,13 @@ tests:
 # The tests of memory run alone, as they fill what the others would need.
 test-slow: $(READY)
 	$(BIN)/pytest $(MEMORY)
-	$(PYTEST) -m 'slow and not long' --numprocesses 3 --ignore $(MEMORY)
+	$(PYTEST) -m 'slow and not long' --numprocesses 3 --ignore $(MEMORY) --ignore tests/cluster
+
+# The tests name what is still missing.
+test-cluster: $(READY)
+	@if [ "$$(id -u)" = 0 ] && ! command -v weed >/dev/null && [ ! -x .venv/lab/bin/weed ] && command -v micromamba >/dev/null; then \
+		micromamba create --quiet --yes --prefix "$(CURDIR)/.venv/lab" --channel conda-forge seaweedfs; fi
+	$(BIN)/pytest -rs -m '$(or $(FORM),not long)' tests/cluster
 
 test-long: $(READY)
 	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --numprocesses 2 --dist loadfile --timeout 3600

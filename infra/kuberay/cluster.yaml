@@ -70,7 +70,7 @@ metadata:
 spec:
   accessModes: [ReadWriteOnce] # only the head node mounts it and sends files to the others
   resources:
-    requests: {storage: 500Gi}
+    requests: {storage: 1Ti}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 import time
 from collections.abc import Iterator
 from functools import partial
@@ -22,11 +23,13 @@ import models
 from pipelines import metrics, params
 from pipelines.restoring import devices
 from pipelines.runtime import doctor, placement
+from pipelines.runtime.dvc import repro
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import cuda
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
+from pipelines.workspace import costs, creation
 from stages.evaluation.score_clips import runs_network
 from tests.support.moving import schedule
 
@@ -282,3 +285,22 @@ def test_a_gpu_that_pytorch_cannot_use_means_the_cpu(machine, reason, monkeypatc
     for asked in (cluster.gpu_share, partial(devices.choose, "cuda")):
         with pytest.raises(VSRError, match=reason or "has no"):
             asked()
+
+
+@pytest.mark.slow
+def test_four_trainings_of_eight_workers_fill_32_gpus_without_a_flag(head, monkeypatch, tmp_path):
+    for _ in range(4):
+        head.add_node(num_cpus=64, num_gpus=8, object_store_memory=10**8)
+    shutil.copytree(params.ROOT / "recipes", tmp_path / "recipes")
+    (tmp_path / "params.yaml").write_text(creation.params_of(["dcgu"]).text)
+    loaded = params.load(tmp_path / "params.yaml")
+    trainings = costs.schedules(loaded)
+    jobs = repro._room(loaded, trainings)
+    monkeypatch.setenv("VSR_PARALLEL_STAGES", str(jobs))
+    started = repro._startable(list(trainings), [], jobs)
+    workers = [trainer.workers_for(trainings[stage], print) for stage in started]
+    assert workers == [trainer.Workers(8, 8, True)] * 4
+    groups = [
+        ray.util.placement_group([{"CPU": each.cpus, "GPU": 1}] * each.count) for each in workers
+    ]
+    assert all(group.wait(60) for group in groups)

@@ -414,3 +414,17 @@ def test_frames_are_counted_within_a_clip(tmp_path: Path, monkeypatch: pytest.Mo
         label="slow",
     )
     assert counts[0] == 2 and sum(counts) == 4
+
+
+def test_clips_that_share_a_call_fail_and_resume_one_by_one(tmp_path, monkeypatch):
+    monkeypatch.setattr(pool, "_MAX_CLIPS", 4)
+    jobs = {f"clip{seed}": {"seed": seed} for seed in range(60)}
+    faults = {
+        "clip17": {"seed": 17, "raise": "bad"},
+        "clip41": {"seed": 41, "die": tmp_path / "died"},
+    }
+    with pytest.raises(VSRError, match=r"clip 'clip17' failed \(59 of 60 finished\): bad"):
+        _build(jobs | faults, tmp_path)
+    alone = {"out": (tmp_path / "alone", None)}
+    store_builder.build(jobs, Paint, alone, tmp_path / "here", label="paint", here=True)
+    assert _bytes(_build(jobs, tmp_path).path) == _bytes(tmp_path / "alone")

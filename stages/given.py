@@ -16,6 +16,7 @@ from pipelines.evaluation.given import IngestGiven
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
+from pipelines.runtime.trial import sample
 from stages.common import ROOT, begin, data, end, main
 
 
@@ -24,7 +25,11 @@ def run(arguments: Namespace) -> None:
     name = arguments.corpus
     stage, loaded = begin(f"given@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)
-    jobs = {lr.name: (lr, hr) for lr, hr in readers.list_given_with_truth(corpus, ROOT)}
+    if sample.link_ingested(stage, loaded, name):
+        return end(stage)
+    listed = readers.list_given_with_truth(corpus, ROOT)
+    taken = sample.names(ROOT, loaded, name, [lr for lr, _ in listed])
+    jobs = {lr.name: (lr, hr) for lr, hr in listed if lr.name in taken}
     clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:

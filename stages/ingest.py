@@ -18,6 +18,7 @@ from pipelines.priors import motion_vectors
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
+from pipelines.runtime.trial import sample
 from stages.common import ROOT, begin, data, end, main, prior_store
 
 
@@ -30,8 +31,14 @@ def ingest(arguments: Namespace) -> None:
     name = arguments.corpus
     stage, loaded = begin(f"ingest@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)
-    hr_clips = readers.list_clips(corpus, ROOT)
-    lr_clips = readers.list_rendered(corpus, ROOT)
+    if sample.link_ingested(stage, loaded, name):
+        return end(stage)
+    if not isinstance(corpus, params.Embedded):
+        print(f"ingest {name}: listing the clips of {corpus.source}", file=sys.stderr, flush=True)
+    listed = readers.list_clips(corpus, ROOT)
+    taken = sample.names(ROOT, loaded, name, listed)
+    hr_clips = [clip for clip in listed if clip.name in taken]
+    lr_clips = [clip for clip in readers.list_rendered(corpus, ROOT) if clip.name in taken]
     outputs: dict[str, store_builder.Output] = {
         "hr": (data("hr", name), ["rgb"]),
         "truth": (data("truth", name), None),

@@ -5,11 +5,12 @@ from __future__ import annotations
 import logging
 import os
 import sys
+from dataclasses import replace
 from typing import Annotated
 
 import typer
 
-from pipelines.cli.project import Jobs
+from pipelines.cli.project import Jobs, Trial
 from pipelines.cli.workspace import with_studies
 from pipelines.support.errors import VSRError
 
@@ -29,6 +30,7 @@ def submit(
     ] = None,
     address: Address = None,
     jobs: Jobs = None,
+    trial: Trial = False,
 ) -> None:
     """Run the pipeline on a remote Ray cluster, and fetch its report, scores and weights.
 
@@ -46,7 +48,7 @@ def submit(
     loaded = with_studies(root, targets or ())
     protocols.check(loaded)
     cells_file.refresh(root, loaded, targets or ())
-    submission = submitting.submission(root, targets or (), jobs)
+    submission = replace(submitting.submission(root, targets or (), jobs), trial=trial)
     client = submitting.connect(address)
     name, new = submitting.attach_or_start(client, submission)
     print(

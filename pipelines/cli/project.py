@@ -29,6 +29,15 @@ Jobs = Annotated[
 ]
 
 
+Trial = Annotated[
+    bool,
+    typer.Option(
+        "--trial",
+        help="Run the same stages on a few clips and steps, keep nothing, and forecast the time and bytes of the whole run.",
+    ),
+]
+
+
 def _print_version(wanted: bool) -> None:
     if wanted:
         from importlib import metadata
@@ -83,6 +92,7 @@ def repro(
         bool,
         typer.Option("--push", help="Upload each stage's results to the DVC remote when it ends."),
     ] = False,
+    trial: Trial = False,
 ) -> None:
     """Run all outdated stages, and print the best methods.
 
@@ -93,12 +103,18 @@ def repro(
     from pipelines.runtime.dvc.repro import REPORT
     from pipelines.runtime.dvc.repro import repro as reproduce
     from pipelines.runtime.migration import lockfile
+    from pipelines.runtime.trial import ledger
     from pipelines.workspace.creation import ensure_repository
 
     root = params.workspace()
     lockfile.check_migrated(root)
     loaded = with_studies(root, targets or (), suite or ())
     protocols.check(loaded)
+    if trial and not dry:
+        from pipelines.runtime.trial import scratch
+
+        options = [f"--suite={name}" for name in suite or ()] + ["--skip-missing"] * skip_missing
+        return scratch.run(root, loaded, [*options, "--", *(targets or ())], jobs, pull)
     suites = [params.entry("suite", loaded.suites, name) for name in suite or loaded.suites]
     if suite:
         targets = _of_suites(loaded, suite, targets or [])
@@ -115,7 +131,7 @@ def repro(
         root, jobs, targets or (), suites, dry=dry, pull=pull, push=push, skip_missing=skip_missing
     ):
         raise typer.Exit(1)
-    if not dry and (not targets or {*targets} & {*loaded.tested, REPORT}):
+    if not dry and not ledger.is_trial() and (not targets or {*targets} & {*loaded.tested, REPORT}):
         print()
         _show_answers(loaded, results.load(root / "results"), root)
         print("Tables:  vsr report")

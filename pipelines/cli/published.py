@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
@@ -30,7 +31,7 @@ def fetch(
     They are unpacked and checked. Those that VSR_DATA has are not downloaded.
     """
     from pipelines import params
-    from pipelines.datasets import dataset_download, locations
+    from pipelines.datasets import dataset_download, locations, motion
     from pipelines.datasets.registry import DATASETS
     from pipelines.support import checkout
     from pipelines.workspace import yaml_editor
@@ -59,6 +60,11 @@ def fetch(
             locations.link(root, dataset, folder)
         entry = {"kind": None, "source": dataset.source if root else str(folder), **dataset.entry}
         print(f"As a corpus of params.yaml:  {name}: {yaml_editor.flow(entry)}", flush=True)
+        if entry["kind"] == "vimeo90k":
+            try:
+                motion.published()
+            except VSRError as error:  # `check` refuses a study that needs them
+                print(f"warning: {error}", file=sys.stderr)
 
 
 def weights(

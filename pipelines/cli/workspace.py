@@ -21,6 +21,12 @@ if TYPE_CHECKING:
     from pipelines.workspace.studies import Merged
 
 
+_FOR_GPUS = (
+    "vsr repro --trial    # finds errors on a few clips, and forecasts the time and disk",
+    "vsr repro            # on a cluster: vsr submit --trial, then vsr submit",
+)
+
+
 def init(
     folder: Annotated[
         Path,
@@ -62,7 +68,7 @@ def init(
         "\nNext:",
         f"cd {shlex.quote(str(folder))}",
         *activate,
-        "vsr repro -j 2    # or: dvc repro",
+        *(_FOR_GPUS if studies.OF_PAPER_SIZE & {*names} else ["vsr repro -j 2    # or: dvc repro"]),
         sep="\n  ",
     )
 

@@ -73,6 +73,7 @@ class Score:
         device: where neural networks of metrics run, `cpu` or `cuda`.
         pictured: the clips to save sample images of; None for all.
         filmed: whether to save a sample video along with the images.
+        motions: the motion of clips by name, if the HR store lacks it.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -88,7 +89,9 @@ class Score:
         device: str = "cpu",
         pictured: Collection[str] | None = None,
         filmed: bool = True,
+        motions: Mapping[str, str] | None = None,
     ) -> None:
+        self._motions = motions or {}
         self._protocols = [registry.get(name) for name in protocols]
         self._lr_metrics = [name for name in metrics if registered(name).degraded]
         self._metrics = [name for name in metrics if name not in self._lr_metrics]
@@ -105,7 +108,9 @@ class Score:
         applicable = [
             protocol
             for protocol in protocols
-            if protocol.applies_to(self._hr.clips[name].attributes.parameters)
+            if protocol.applies_to(
+                self._hr.clips[name].attributes.parameters, self._motions.get(name)
+            )
         ]
         result = score(
             clip,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -43,7 +43,9 @@ class ScoreIncomplete:
         metrics: Sequence[str],
         device: str,
         pictured: Collection[str],
+        motions: Mapping[str, str] | None = None,
     ) -> None:
+        self._motions = motions or {}
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
         self._protocols = [registry.get(name) for name in protocols]
         self._metrics = metrics
@@ -70,7 +72,7 @@ class ScoreIncomplete:
                 lenient=True,
             )
             for protocol in self._protocols
-            if protocol.applies_to(hr.attributes.parameters)
+            if protocol.applies_to(hr.attributes.parameters, self._motions.get(name))
         ]
         save_images = (
             name in self._pictured

@@ -64,9 +64,12 @@ class Protocol:
                 "frames: use 0 or more."
             )
 
-    def applies_to(self, parameters: Mapping[str, Any]) -> bool:
-        """Whether the protocol scores a clip, given the parameters of its HR clip."""
-        return self.motion is None or parameters.get("motion") == self.motion
+    def applies_to(self, parameters: Mapping[str, Any], listed: str | None = None) -> bool:
+        """Whether the protocol scores a clip, given the parameters of its HR clip.
+
+        `listed` is the clip's motion, if the parameters lack it.
+        """
+        return self.motion is None or parameters.get("motion", listed) == self.motion
 
     def scored_frames(self, frames: int, time_scale: int = 2) -> list[int]:
         """Return the indices of the frames that the protocol scores, possibly none.

@@ -48,11 +48,11 @@ def main(package: Path) -> int:
         "pipelines.cli",
         "repro",
         "--pull",
-        "--push",
+        "--trial" if job["trial"] else "--push",
         *(["--jobs", str(job["jobs"])] if job["jobs"] else []),
         *job["targets"],
     )
-    if (root / "dvc.lock").is_file():
+    if (root / "dvc.lock").is_file() and not job["trial"]:
         print("uploading finished results to the DVC remote", flush=True)
         if _run(root, *dvc, "push", "--run-cache", "--quiet"):  # also after a failed run
             print(

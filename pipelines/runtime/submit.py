@@ -84,7 +84,7 @@ class Submission:
         files: the paths that the diff changes.
         edited: short hash of the edits, empty if there are none. It ignores dvc.lock, which the
             diff may contain.
-        targets, jobs: as for `vsr repro`.
+        targets, jobs, trial: as for `vsr repro`.
         remote: options of the DVC remote, as in `dvc config`.
         variables: environment variables of the job.
         code: the files of the installed packages by relative path; empty for a checkout, whose
@@ -103,20 +103,29 @@ class Submission:
     variables: Mapping[str, str] = field(default_factory=dict)
     code: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     footage: tuple[str, ...] = ()
+    trial: bool = False
 
     @property
     def key(self) -> str:
         """An identifier of the work, independent of the number of parallel stages or workers."""
         code = [(name, hashlib.sha256(content).hexdigest()) for name, content in self.code.items()]
         identity = json.dumps(
-            [self.commit, self.edited, self.targets, dict(self.remote), *code, *self.footage],
+            [
+                self.commit,
+                self.edited,
+                self.targets,
+                dict(self.remote),
+                *code,
+                *self.footage,
+                *["trial"] * self.trial,
+            ],
             sort_keys=True,
         )
         return f"{self.commit[:8]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"
 
     def description(self) -> str:
         """A short phrase that names the targets, the commit and any uncommitted edits."""
-        what = ", ".join(self.targets) or "the whole pipeline"
+        what = "a trial of " * self.trial + (", ".join(self.targets) or "the whole pipeline")
         return f"{what} of commit {self.commit[:8]}" + (
             f" with uncommitted edits {self.edited}" if self.edited else ""
         )
@@ -392,6 +401,7 @@ def _packed(wanted: Submission) -> Iterator[Path]:
             "commit": wanted.commit,
             "targets": wanted.targets,
             "jobs": wanted.jobs,
+            "trial": wanted.trial,
         }
         (package / "job.json").write_text(
             json.dumps({**spec, "remote": dict(wanted.remote)}, indent=1)

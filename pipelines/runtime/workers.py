@@ -16,6 +16,7 @@ from functools import cache
 from typing import Generic, Protocol, TypeVar
 
 from pipelines.runtime.resources import cores, parallel_stages
+from pipelines.runtime.trial import ledger
 from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError, mistake
 from pipelines.support.patching import with_items
@@ -82,7 +83,7 @@ def run_here(
         return
     prepare_process()
     failures: dict[str, str] = {}
-    share = max(1, cores() // parallel_stages())
+    share = 1 if ledger.is_trial() else max(1, cores() // parallel_stages())
     futures: dict[str, Future[list[Result]]] = {}
 
     @cache
@@ -128,6 +129,7 @@ def run_here(
                 count.finish(received)
     if failures:
         raise failed(label, failures, len(jobs))
+    ledger.add_clips(progress.finished)
 
 
 class ClipCount:

@@ -34,6 +34,8 @@ class Progress:
     def __init__(self, label: str, clips: int, frames: int | None = None) -> None:
         self._label, self._clips, self._total = label, clips, frames
         self._done = self._frames = self._earlier = 0
+        self.finished: list[tuple[float, int]] = []
+        """For each finished clip, the seconds and frames up to then."""
         self._start = time.monotonic()
         self._ended = Event()
         # A label may contain a file name with brackets, which rich would read as markup.
@@ -72,6 +74,7 @@ class Progress:
     def clip(self) -> None:
         """Count a finished clip."""
         self._done += 1
+        self.finished.append((time.monotonic() - self._start, self._frames))
         self._update()
 
     def frames(self, count: int) -> None:

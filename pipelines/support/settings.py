@@ -160,5 +160,7 @@ PARALLEL_STAGES = integer("VSR_PARALLEL_STAGES", 1)
 OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
 # Internal: the workspace whose cells and footage the running command has already recorded.
 REFRESHED = Setting("VSR_REFRESHED", None, str)
+# Internal: the scratch workspace of `vsr repro --trial`.
+TRIAL = Setting("VSR_TRIAL", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)

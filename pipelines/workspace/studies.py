@@ -24,6 +24,9 @@ STARTER = "starter"
 SYSTEMS = "systems"
 """The name under which the shipped params.yaml is offered as a study."""
 
+OF_PAPER_SIZE = {"ada_vsr", "dap", "dcgu", "published", "rdg", "sdatc", "seem", "star"}
+"""The studies that are meant for a GPU cluster."""
+
 UNLISTED = {
     "arbitrary_scale",
     "compressed",

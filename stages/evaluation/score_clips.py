@@ -18,6 +18,7 @@ from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
 from pipelines.results import Restored
 from pipelines.runtime import placement, workers
+from pipelines.runtime.dvc import data_checks
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
@@ -43,7 +44,8 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     out = ROOT / "results" / name / corpus / degradation
     label = f"score {name} {corpus} {degradation}"
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
-    clips = _clips_to_score(hr, list(restored.clips), test_protocols, corpus)
+    motions = data_checks.motions(ROOT, loaded, corpus)
+    clips = _clips_to_score(hr, list(restored.clips), test_protocols, corpus, motions)
     pair_notes = misalignment.notes([lr.clip(clip) for clip in clips], "LR frames")
     about = about.model_copy(update={"notes": (*about.notes, *pair_notes)})
     incomplete = is_incomplete(restored, hr)
@@ -73,7 +75,7 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
             stage,
             clips,
             restored,
-            partial(worker, *paths, test.protocols, metric_names),
+            partial(worker, *paths, test.protocols, metric_names, motions=motions),
             metric_names,
             label,
         )
@@ -177,7 +179,11 @@ def _score(
 
 
 def _clips_to_score(
-    hr: Store, clips: list[str], test_protocols: list[protocols.Protocol], corpus: str
+    hr: Store,
+    clips: list[str],
+    test_protocols: list[protocols.Protocol],
+    corpus: str,
+    motions: Mapping[str, str],
 ) -> list[str]:
     """Return the clips that at least one of the protocols scores.
 
@@ -186,7 +192,9 @@ def _clips_to_score(
     """
     scored = {
         protocol.name: {
-            clip for clip in clips if protocol.applies_to(hr.clip(clip).attributes.parameters)
+            clip
+            for clip in clips
+            if protocol.applies_to(hr.clip(clip).attributes.parameters, motions.get(clip))
         }
         for protocol in test_protocols
     }
@@ -194,8 +202,7 @@ def _clips_to_score(
         if not names:
             raise VSRError(
                 f"the protocol {name!r} of tests.corpora.{corpus} scores none of its {len(clips)} "
-                f"clips: to score clips with {protocols.get(name).motion} motion, put Vimeo-90K's "
-                "motion lists next to the clips."
+                f"clips, as none has {protocols.get(name).motion} motion: remove that protocol."
             )
     return [clip for clip in clips if any(clip in names for names in scored.values())]
 

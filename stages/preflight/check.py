@@ -11,7 +11,7 @@ from pipelines import params
 from pipelines.datasets import locations
 from pipelines.params import controls
 from pipelines.params.cells import possible_stores
-from pipelines.runtime.dvc import cells_file, readiness
+from pipelines.runtime.dvc import cells_file, data_checks, readiness
 from stages.common import ROOT, main
 
 
@@ -25,7 +25,9 @@ def run(arguments: Namespace) -> None:
         lines = controls.differences(loaded, claim) or ["nothing"]
         print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)
     locations.link_all(ROOT, loaded)
-    unread = possible_stores(loaded).keys() - cells_file.selected(ROOT, loaded).stores.keys()
+    selected = cells_file.selected(ROOT, loaded).stages(loaded)
+    data_checks.check(ROOT, loaded, [*selected, *(f"ingest@{name}" for name in loaded.corpora)])
+    unread = possible_stores(loaded).keys() - selected
     priors = sorted(stage for stage in unread if stage.startswith(("masks@", "flows@")))
     for stage in priors:
         print(f"no training or test reads {stage}: to compute it, name it as a target.", flush=True)

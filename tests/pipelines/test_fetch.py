@@ -3,6 +3,7 @@
 import hashlib
 import http.server
 import io
+import shutil
 import tarfile
 import threading
 import zipfile
@@ -16,7 +17,10 @@ from PIL import Image
 from pipelines import params, weights
 from pipelines.clips import readers
 from pipelines.clips.corpora.testsets import RELEASES
+from pipelines.datasets import motion
 from pipelines.datasets.registry import DATASETS, Archive
+from pipelines.runtime.dvc import data_checks
+from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
 from tests.support.front_door import tree
 from tests.support.project import recall_analyses
@@ -366,3 +370,31 @@ def test_the_list_of_weights(vsr, server, monkeypatch):
         "0 of 2",
     ):
         assert part in shown
+
+
+def test_lists_by_motion_are_needed_before_any_work_and_stay_out_of_the_footage(
+    server, tmp_path, monkeypatch
+):
+    shutil.copytree(params.ROOT / "recipes", tmp_path / "recipes")
+    (tmp_path / "params.yaml").write_text(creation.params_of(["dcgu"]).text)
+    loaded = params.load(tmp_path / "params.yaml")
+    monkeypatch.setattr(motion, "_ADDRESS", server.url)
+    with pytest.raises(
+        VSRError, match="tests.corpora.vimeo90k: protocols by motion need .*fast_GT.txt"
+    ):
+        data_checks.check(tmp_path, loaded, ["score_baseline@bicubic-vimeo90k-bi_x4"])
+    for video, (kind, count) in enumerate({"fast": 1225, "medium": 4977, "slow": 1613}.items()):
+        lines = (f"{video:05d}/{clip:04d} 7 (256,448,3)\n" for clip in range(count))
+        server.files[f"meta_info_Vimeo90K_test_{kind}_GT.txt"] = "".join(lines).encode()
+    motions = data_checks.motions(tmp_path, loaded, "vimeo90k")
+    assert (len(motions), motions["00002_0007"]) == (7815, "slow")
+    assert not (tmp_path / "datasets").exists()
+
+
+def test_a_corpus_that_cannot_fit_on_the_disk_is_refused(tmp_path):
+    loaded = params.load()
+    huge = loaded.corpora["parallax"].model_copy(update={"clips": {"train": 10**9}})
+    with pytest.raises(VSRError, match="ingesting huge needs 4976640.0 GB, but the disk"):
+        data_checks.check(
+            tmp_path, loaded.model_copy(update={"corpora": {"huge": huge}}), ["ingest@huge"]
+        )

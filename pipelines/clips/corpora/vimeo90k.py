@@ -214,3 +214,9 @@ def _check(
         raise VSRError(
             f"Vimeo-90K in {place} is not as published, {listed_clips(faults)}: unpack it again."
         )
+
+
+def has_motion_lists(place: Place) -> bool:
+    """Whether a copy of the data set has lists by motion of its own."""
+    folders = (folder for folder in (place, place / ARCHIVE) if folder.exists())
+    return any(name.endswith("fast_testset.txt") for each in folders for name in _lists(each))

@@ -25,14 +25,14 @@ PATCHED = "DVC_EXP_PATCHED_BY_VSR"
 
 PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
 
-_COPIES = Path(".dvc", "tmp", "exps")
+COPIES = Path(".dvc", "tmp", "exps")
 _FOLDERS_OF_DVC = ("cache", "celery", "run", "standalone")
-"""Folders that DVC creates in `_COPIES` on demand. It would write through a link of such a name."""
+"""Folders that DVC creates in `COPIES` on demand. It would write through a link of such a name."""
 
 
 def original(root: Path) -> Path:
     """The original workspace if `root` is DVC's temporary copy of one, otherwise `root` itself."""
-    return next((folder for folder in root.parents if root.is_relative_to(folder / _COPIES)), root)
+    return next((folder for folder in root.parents if root.is_relative_to(folder / COPIES)), root)
 
 
 def prepare(root: Path, environment: Mapping[str, str]) -> None:
@@ -54,8 +54,12 @@ def prepare(root: Path, environment: Mapping[str, str]) -> None:
     if PATCHED not in environment:
         for file in PARAMS_FILES:
             _check_not_rewritten(root, file)
-    if original(root) == root:
-        return
+    if original(root) != root:
+        link_paths(root)
+
+
+def link_paths(root: Path) -> None:
+    """Make the relative paths of params.yaml resolve from a copy of a workspace; see `prepare`."""
     inside = []
     for key, text in _paths(params.load(root / "params.yaml")):
         path = Path(os.path.normpath(text))
@@ -130,7 +134,7 @@ def _link_outside(root: Path, path: Path, key: str) -> None:
     first = Path(*path.parts[: path.parts.count(os.pardir) + 1])
     link = Path(os.path.normpath(root / first))
     target = Path(os.path.normpath(original(root) / first))
-    copies = original(root) / _COPIES
+    copies = original(root) / COPIES
     if link.parent.is_relative_to(copies.parent) and link not in [
         copies / name for name in _FOLDERS_OF_DVC
     ]:

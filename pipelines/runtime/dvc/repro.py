@@ -26,7 +26,14 @@ from pipelines.external import inputs
 from pipelines.params import Suite
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, readiness, remote, sources, workspace_lock
+from pipelines.runtime.dvc import (
+    cells_file,
+    data_checks,
+    readiness,
+    remote,
+    sources,
+    workspace_lock,
+)
 from pipelines.runtime.dvc.display import CACHED, LineDisplay, display
 from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.dvc.stage_graph import StageGraph
@@ -147,6 +154,8 @@ def repro(
         from pipelines.runtime.ray.cluster import preflight
 
         preflight()
+        if loaded and known:
+            data_checks.check(root, loaded, todo)
         if known and not skip_missing and not _are_ready(root, todo):
             return False
         if not pull and has_remote:

@@ -29,6 +29,7 @@ from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskEr
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here, wanted
 from pipelines.runtime.resources import parallel_stages
+from pipelines.runtime.trial import ledger
 from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
 from pipelines.support.atomic import write
 from pipelines.support.cpu import importing_torch, prepare_process
@@ -242,6 +243,8 @@ def run(
         return
     size = pool_size(len(jobs), gpus)
     cores = _cores_each(size) if native and not gpus else 1
+    if ledger.is_trial():  # it times the clips of one worker
+        size = cores = 1
     with Progress(
         label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None
     ) as progress:
@@ -250,6 +253,7 @@ def run(
             pool.step(1.0)
     if pool.failures:
         raise failed(label, pool.failures, len(jobs))
+    ledger.add_clips(progress.finished, gpus)
 
 
 @dataclass

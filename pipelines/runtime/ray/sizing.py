@@ -147,14 +147,15 @@ def stages_that_fit(batches: Iterable[int]) -> int:
     makes a larger one wait for its GPUs.
     """
     each = min(map(_count, batches), default=1)
-    return max(1, min(_gpu_count() // each, _MOST_STAGES))
+    return max(1, min(gpu_count() // each, _MOST_STAGES))
 
 
-def _gpu_count() -> int:
+def gpu_count() -> int:
+    """The GPUs that `VSR_GPUS` asks for, or else those that the cluster has."""
     wanted = gpus.wanted()
     return gpus.present() if wanted is None else wanted
 
 
 def _count(batch: int) -> int:
     """The number of workers of a training. Each needs at least one sample of the batch."""
-    return min(batch, settings.TRAIN_WORKERS.get() or _most_workers(batch, _gpu_count()))
+    return min(batch, settings.TRAIN_WORKERS.get() or _most_workers(batch, gpu_count()))

@@ -29,7 +29,7 @@ from ray.exceptions import OutOfMemoryError, RayActorError, RayTaskError
 from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedError
 from ray.train.torch import TorchTrainer
 
-from pipelines.monitoring import system
+from pipelines.monitoring import Images, Metrics, system
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule, Training
 from pipelines.runtime import shortcuts
@@ -49,6 +49,7 @@ from pipelines.runtime.ray.sizing import Workers, workers_for
 from pipelines.runtime.ray.training_log import DriverTracker, append_line, following
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
+from pipelines.runtime.trial import ledger
 from pipelines.support import settings
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
@@ -78,6 +79,7 @@ class _Config(TypedDict):
     checkpoint_every: int
     grows: bool
     log: Path
+    ledger: Path | None
     checkpoint: Path
 
 
@@ -153,6 +155,7 @@ def run(
         "checkpoint_every": settings.CHECKPOINT_SECONDS.get(),
         "grows": workers.gpu and bool(gpus.wanted()),
         "log": folder / _LOG,
+        "ledger": ledger.own_file(),
         "checkpoint": checkpoint,
     }
     with following(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
@@ -272,6 +275,16 @@ def _work(loop_config: dict[str, object]) -> None:
         schedule.iterations, say, DriverTracker(driver, outbox) if outbox else None, schedule.batch
     )
 
+    stopwatch = ledger.Stopwatch()
+
+    def log(step: int, metrics: Metrics) -> None:
+        stopwatch.step()
+        progress.log(step, metrics)
+
+    def validated(step: int, metrics: Metrics, images: Images) -> None:
+        progress.validated(step, metrics, images)
+        stopwatch.validation()
+
     def save_checkpoint(step: int, state: State) -> None:
         if driver.here:
             save(state, checkpoint)
@@ -296,12 +309,15 @@ def _work(loop_config: dict[str, object]) -> None:
             sharded=workers.sharded and world > 1,
             microbatch=config["microbatch"],
             resume=state,
-            on_log=progress.log if rank == 0 else None,
-            on_validate=progress.validated,
+            on_log=log if rank == 0 else None,
+            on_validate=validated,
             on_checkpoint=save_checkpoint if rank == 0 else None,
             checkpoint_at=config["checkpoint_at"],
             checkpoint_every=config["checkpoint_every"],
         )
+    if config["ledger"] and rank == 0:
+        devices = world if workers.gpu else world * workers.cpus
+        driver.call(ledger.add, config["ledger"], stopwatch.work(devices, workers.gpu))
 
 
 def _ignore(line: str) -> None:

@@ -1,0 +1,209 @@
+"""Scales a finished trial up to the time and bytes of the whole run."""
+
+from __future__ import annotations
+
+import platform
+import shutil
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from pipelines import params
+from pipelines.params import Params, Schedule
+from pipelines.params.cells import possible_stores
+from pipelines.runtime.dvc import cells_file, plan, repro
+from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.migration import lockfile
+from pipelines.runtime.trial import ledger, sample
+from pipelines.runtime.trial.ledger import Work
+from pipelines.support.downloads import check_room, format_size
+from pipelines.workspace import costs
+
+
+@dataclass
+class Estimate:
+    """A stage at full size: its duration alone, its seconds on cores and GPUs, and its bytes."""
+
+    seconds: float
+    cores: float
+    gpus: float = 0.0
+    size: float = 0.0
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """Its cores and GPUs, the stages that run at a time, and the bytes of each node's file cache."""
+
+    cores: int
+    gpus: int
+    jobs: int
+    caches: Mapping[str, int]
+
+
+def of_clips(seconds: float, works: Sequence[Work], factor: float, cluster: Cluster) -> Estimate:
+    """Scale a stage that took `seconds` in the trial to `factor` times its clips."""
+    fixed = max(0.0, seconds - sum(work.seconds for work in works))
+    estimate = Estimate(fixed, fixed)
+    for work in works:
+        room = (cluster.gpus if work.gpu else cluster.cores) / work.devices
+        _add(estimate, work, factor * work.seconds, max(1, min(room, factor * work.clips)))
+    return estimate
+
+
+def of_training(
+    seconds: float, work: Work, tried: int, schedule: Schedule, factor: float
+) -> Estimate:
+    """Scale a training of `tried` steps to its `schedule`, and to `factor` times the validation."""
+    fixed = max(0.0, seconds - tried * work.seconds - 2 * work.validation)
+    validations = 1 + -(-schedule.iterations // schedule.validate_every)
+    estimate = Estimate(fixed, fixed)
+    _add(
+        estimate, work, schedule.iterations * work.seconds + validations * factor * work.validation
+    )
+    return estimate
+
+
+def _add(estimate: Estimate, work: Work, seconds: float, workers: float = 1) -> None:
+    estimate.seconds += seconds / workers
+    if work.gpu:
+        estimate.gpus += seconds * work.devices
+    else:
+        estimate.cores += seconds * work.devices
+
+
+def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
+    """Print the forecast for the workspace `root` from its trial in `scratch`.
+
+    Raises:
+        VSRError: the results would not fit on the workspace's disk.
+    """
+    entries = lockfile.read(scratch)
+    schedules = {name: each for name, each in costs.schedules(loaded).items() if name in entries}
+    cluster = _cluster(jobs, list(schedules.values()))
+    estimates = _estimates(root, scratch, loaded, entries, cluster)
+    with closing(StageGraph(scratch)) as stages:
+        graph = stages.needs
+    print("\nThe trial passed. Forecast of the whole run, with the stages that are finished:\n")
+    print(f"{'':10}{'stages':>7}{'core hours':>12}{'GPU hours':>11}{'size':>11}")
+    for kind in (*dict.fromkeys(map(plan.kind, estimates)), "all"):
+        own = [each for name, each in estimates.items() if kind in (plan.kind(name), "all")]
+        cores, gpus = sum(each.cores for each in own), sum(each.gpus for each in own)
+        size = sum(each.size for each in own)
+        print(
+            f"{kind:10}{len(own):7}{cores / 3600:12,.2f}{gpus / 3600:11,.2f}{format_size(size):>11}"
+        )
+    alone = {name: each.seconds for name, each in estimates.items()}
+    seconds = max(
+        plan.duration(graph, alone, cluster.jobs),
+        cores / cluster.cores,
+        gpus / max(1, cluster.gpus),
+    )
+    print(
+        f"\nDuration:   {plan.format_duration(seconds)} on {cluster.cores} cores and {cluster.gpus} GPUs, with --jobs {cluster.jobs}"
+    )
+    # A stage holds its clips twice while it joins them to shards.
+    peak = size + max(each.size for each in estimates.values())
+    print(
+        f"This disk:  {format_size(size)}, and at most {format_size(peak)} meanwhile; {format_size(shutil.disk_usage(root).free)} are free"
+    )
+    print(f"DVC remote: {format_size(size)}")
+    read = max((_read_by(name, graph, estimates) for name in schedules), default=0.0)
+    for node, capacity in cluster.caches.items():
+        advice = "; it would fetch them again and again, so give it a larger disk" * (
+            read > capacity
+        )
+        print(
+            f"{node}: a training reads up to {format_size(read)} of clips, and its cache holds {format_size(capacity)}{advice}"
+        )
+    made = sum(_size(root, entry) for entry in entries.values())
+    check_room(root, round(size - made), "the rest of the run")
+
+
+def _estimates(
+    root: Path, scratch: Path, loaded: Params, entries: lockfile.Entries, cluster: Cluster
+) -> dict[str, Estimate]:
+    """Estimate each stage of the trial's dvc.lock at full size."""
+    from pipelines.training.validation import TEST_CLIPS
+
+    reduced = params.load(scratch / "params.yaml")
+    tried, schedules = costs.schedules(reduced), costs.schedules(loaded)
+    splits, corpora = cells_file.selected(scratch, reduced).stores, possible_stores(loaded)
+    estimates = {}
+    for name, seconds in plan.Times(scratch / repro.TIMES).expected(entries).items():
+        stage, works, factor = StageName(name), ledger.read(scratch, name), 1.0
+        if works and name in schedules:
+            corpus = (loaded.experiments.get(stage.key) or loaded.starts[stage.key]).corpus
+            clips = (
+                sample.factor(scratch, corpus, "validation")
+                if "validation" in params.splits(loaded.corpora[corpus])
+                else min(sample.factor(scratch, corpus, "test"), TEST_CLIPS / sample.CLIPS)
+            )
+            estimate = of_training(
+                seconds, works[-1], tried[name].iterations, schedules[name], clips
+            )
+        else:
+            if stage.kind in ("restore", "score"):
+                factor = sample.factor(
+                    scratch, stage.keys[1], loaded.tests.corpora[stage.keys[1]].split
+                )
+            elif stage.kind == "latents":
+                factor = sample.factor(scratch, loaded.latents[stage.key].corpus, "train")
+            elif works:
+                factor = sample.factor(scratch, corpora.get(name, stage.key), splits.get(name))
+            estimate = of_clips(seconds, works, factor, cluster)
+        if (
+            stage.kind in ("ingest", "given")
+            and reduced.corpora[stage.key].source == sample.INGESTED
+        ):
+            estimate.size = _size(root, entries[name])
+        else:  # a result is mostly the images of a few clips, and a store without frames stays small
+            grows = stage.kind != "score" and (works or stage.group == "restore_external")
+            estimate.size = _size(scratch, entries[name]) * (factor if grows else 1)
+        estimates[name] = estimate
+    return estimates
+
+
+def _size(root: Path, entry: lockfile.Entry) -> int:
+    """The bytes of a stage's output folders in a workspace."""
+    files = (file for path in lockfile.by_path(entry, "outs") for file in (root / path).rglob("*"))
+    return sum(file.stat().st_size for file in files if file.is_file())
+
+
+def _read_by(training: str, graph: plan.Graph, estimates: Mapping[str, Estimate]) -> float:
+    """The bytes of the stages that a training depends on, with the priors behind its guide."""
+    priors = (graph[need] for need in graph[training] if plan.kind(need) == "guide")
+    return sum(estimates[need].size for need in graph[training].union(*priors) if need in estimates)
+
+
+def _cluster(jobs: int | None, schedules: Sequence[Schedule]) -> Cluster:
+    import ray
+    from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+    from pipelines.runtime.ray import cluster, sizing
+
+    with cluster.connect():
+        here = ray.get_runtime_context().get_node_id()
+        others = [
+            node["NodeID"] for node in ray.nodes() if node["Alive"] and node["NodeID"] != here
+        ]
+        ask = ray.remote(num_cpus=0)(_cache)
+        caches = [
+            ask.options(
+                scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False)
+            ).remote()
+            for node in others
+        ]
+        return Cluster(
+            max(1, int(ray.cluster_resources().get("CPU", 0))),
+            sizing.gpu_count(),
+            jobs or sizing.stages_that_fit(each.batch for each in schedules),
+            dict(sorted(ray.get(caches))),
+        )
+
+
+def _cache() -> tuple[str, int]:
+    from pipelines.runtime.ray.file_cache import Cache
+
+    return platform.node(), Cache.of_this_node().capacity

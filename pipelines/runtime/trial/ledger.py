@@ -1,0 +1,92 @@
+"""What the stages of a trial record about their work, for the forecast."""
+
+from __future__ import annotations
+
+import os
+import statistics
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from pydantic import BaseModel
+
+from pipelines.support import settings
+
+_FOLDER = Path(".vsr", "ledger")
+
+
+class Work(BaseModel):
+    """The part of a stage that grows with its clips or steps.
+
+    Attributes:
+        seconds: the time of all its clips on one warm worker, or of one training step.
+        clips: how many clips that were; 0 for a training.
+        devices: the GPUs, or else the cores, that a worker or the whole training occupied.
+        validation: the seconds of one validation.
+    """
+
+    seconds: float
+    clips: int = 0
+    devices: float = 1
+    gpu: bool = False
+    validation: float = 0
+
+
+def is_trial() -> bool:
+    """Whether this process runs in a trial's scratch workspace."""
+    root = settings.TRIAL.get()
+    return root is not None and root == os.getcwd()
+
+
+def own_file() -> Path | None:
+    """The file for the `Work` of the running stage; None outside a trial."""
+    return Path.cwd() / _FOLDER / os.environ["DVC_STAGE"] if is_trial() else None
+
+
+def add(file: Path, work: Work) -> None:
+    """Append to a stage's file."""
+    file.parent.mkdir(exist_ok=True)
+    with file.open("a") as lines:
+        print(work.model_dump_json(), file=lines)
+
+
+def read(root: Path, stage: str) -> list[Work]:
+    """All that a stage of the trial in `root` has recorded."""
+    file = root / _FOLDER / stage
+    return [*map(Work.model_validate_json, file.read_text().splitlines())] if file.exists() else []
+
+
+def add_clips(finished: Sequence[tuple[float, int]], gpus: float = 0) -> None:
+    """In a trial, record clips that one worker did in turn; `finished` is `Progress.finished`.
+
+    The first clip includes the worker's start, so the others set the pace.
+    """
+    if not (file := own_file()) or not finished:
+        return
+    (began, before), (ended, frames) = finished[0], finished[-1]
+    seconds = (ended - began) * frames / (frames - before) if frames > before else ended
+    add(file, Work(seconds=seconds, clips=len(finished), devices=gpus or 1, gpu=bool(gpus)))
+
+
+class Stopwatch:
+    """Times a training's steps and validations, from the calls at their ends."""
+
+    def __init__(self) -> None:
+        self._last = time.monotonic()
+        self._steps: list[float] = []
+        self._validation = 0.0
+
+    def step(self) -> None:
+        self._steps = [*self._steps[-9:], self._lap()]
+
+    def validation(self) -> None:
+        self._validation = self._lap()
+
+    def work(self, devices: int, gpu: bool) -> Work:
+        """The median of the last ten steps, and the last validation."""
+        seconds = statistics.median(self._steps or [0.0])
+        return Work(seconds=seconds, devices=devices, gpu=gpu, validation=self._validation)
+
+    def _lap(self) -> float:
+        before, self._last = self._last, time.monotonic()
+        return self._last - before

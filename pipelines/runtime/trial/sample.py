@@ -1,0 +1,97 @@
+"""Chooses the few clips of each corpus that a trial ingests."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from pipelines.clips.corpora.clips import SourceClip
+from pipelines.clips.ingest import lengths
+from pipelines.clips.storage.layout import MANIFEST, write_manifest
+from pipelines.clips.store import Store
+from pipelines.params import Params
+from pipelines.runtime.dvc import experiments
+from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.trial import ledger
+from pipelines.support.atomic import atomic_folder
+
+CLIPS = 2
+"""The clips of each split, and of each kind of motion that protocols tell apart."""
+
+INGESTED = "ingested"
+"""The `source` in a trial of a corpus whose footage is elsewhere, but whose clips are here."""
+
+_FOLDER = Path(".vsr", "samples")
+
+
+class _Row(NamedTuple):
+    split: str
+    motion: object
+    frames: int
+
+
+def names(root: Path, loaded: Params, corpus: str, clips: Sequence[SourceClip]) -> set[str]:
+    """The names of the clips to ingest: all of them, except in a trial."""
+    if not ledger.is_trial() or not clips:
+        return {clip.name for clip in clips}
+    frames = lengths(clips) or {}
+    rows = {
+        clip.name: _Row(clip.split, clip.parameters.get("motion"), frames.get(clip.name, 1))
+        for clip in clips
+    }
+    return _chosen(root, loaded, corpus, rows)
+
+
+def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
+    """Make a stage's stores from those of the real workspace, if the corpus is `INGESTED`."""
+    if not ledger.is_trial() or loaded.corpora[corpus].source != INGESTED:
+        return False
+    real = experiments.original(stage.root)
+    rows = {
+        name: _Row(clip.attributes.split, clip.attributes.parameters.get("motion"), clip.frames)
+        for name, clip in Store(real / "data" / "hr" / corpus).clips.items()
+    }
+    chosen = _chosen(stage.root, loaded, corpus, rows)
+    for out in stage.outs:
+        store = Store(real / out.relative_to(stage.root))
+        clips = [store.clip(name) for name in store.clips if name in chosen]
+        with atomic_folder(out) as building:
+            write_manifest(clips, store.about, building / MANIFEST)
+            for file in {clip.file for clip in clips}:
+                os.link(store.path / file, building / file)
+    return True
+
+
+def factor(root: Path, corpus: str, split: str | None = None) -> float:
+    """How many times the trial's sample a corpus is, or one split of it; 1 if it has no such clips.
+
+    It counts frames, or clips for videos, whose length is unknown before they are read.
+    """
+    whole, taken = (
+        sum(count for name, count in counts.items() if split in (None, name))
+        for counts in json.loads((root / _FOLDER / corpus).read_text())
+    )
+    return whole / taken if taken else 1.0
+
+
+def _chosen(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -> set[str]:
+    from pipelines.runtime.dvc.data_checks import motions
+    from pipelines.training.batches.clip_sets import evenly_spaced
+
+    listed = {} if any(row.motion for row in rows.values()) else motions(root, loaded, corpus)
+    groups = defaultdict(list)
+    for name, row in rows.items():
+        groups[row.split, row.motion or listed.get(name)].append(name)
+    chosen = {name for group in groups.values() for name in evenly_spaced(group, CLIPS)}
+    whole: Counter[str] = Counter()
+    taken: Counter[str] = Counter()
+    for name, row in rows.items():
+        whole[row.split] += row.frames
+        taken[row.split] += row.frames * (name in chosen)
+    (root / _FOLDER).mkdir(exist_ok=True)
+    (root / _FOLDER / corpus).write_text(json.dumps([whole, taken]))
+    return chosen

@@ -1,0 +1,133 @@
+"""Runs a trial in a scratch workspace with its own DVC cache and MLflow store, and deletes it."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from pipelines import params
+from pipelines.datasets import locations
+from pipelines.params import Params, inheritance, yaml_files
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc import cells_file, experiments, sources
+from pipelines.runtime.dvc.repro import repro
+from pipelines.runtime.trial import forecast, sample
+from pipelines.support import checkout, settings
+from pipelines.support.errors import VSRError
+from pipelines.workspace import creation
+
+STEPS = 12
+"""The most steps of a training in a trial."""
+
+
+def run(root: Path, loaded: Params, arguments: Sequence[str], jobs: int | None, pull: bool) -> None:
+    """Try `vsr repro` on a few clips and steps, and print the forecast of the whole run.
+
+    Args:
+        arguments: the targets and options of `vsr repro`.
+        jobs: its `--jobs`.
+        pull: download the ingested clips of footage that is not on this machine.
+
+    Raises:
+        VSRError: a stage failed, MLflow does not answer, or the whole run would fill the disk.
+    """
+    if os.environ.get("MLFLOW_TRACKING_URI"):
+        tracking.preflight()
+    locations.link_all(root, loaded)
+    absent = [
+        name for name, path in sources.local(root, loaded).items() if not (root / path).exists()
+    ]
+    if pull and absent:
+        repro(root, 1, [f"ingest@{name}" for name in absent], pull=True, skip_missing=True)
+    print(
+        f"Trial: {sample.CLIPS} clips of each split and {STEPS} steps of each training. Its scores mean nothing, and nothing of it is kept.",
+        flush=True,
+    )
+    # There, relative paths and the hashes of footage work as in DVC's own copies of a workspace.
+    (root / experiments.COPIES).mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="trial-", dir=root / experiments.COPIES) as folder:
+        scratch = Path(folder).resolve()
+        _create(root, scratch, loaded)
+        if _repro(scratch, [*([f"--jobs={jobs}"] if jobs else []), *arguments]):
+            raise VSRError("the trial failed: correct the errors above before the real run.")
+        forecast.show(root, scratch, loaded, jobs)
+
+
+def _repro(scratch: Path, arguments: Sequence[str]) -> int:
+    """Run `vsr repro` in the scratch workspace, and return its exit status."""
+    environment = os.environ | {
+        settings.TRIAL.name: str(scratch),
+        settings.CHECKPOINTS.name: "",
+        "MLFLOW_TRACKING_URI": f"sqlite:///{scratch / 'mlflow.db'}",
+    }
+    for setting in settings.WEIGHTS, settings.DATA:
+        environment[setting.name] = os.pathsep.join(
+            str(path.expanduser().absolute()) for path in setting.get()
+        )
+    command = [sys.executable, "-P", "-m", "pipelines.cli", "repro", *arguments]
+    process = subprocess.Popen(command, cwd=scratch, env=environment, start_new_session=True)
+    try:
+        return process.wait()
+    finally:  # after an interruption, its stages end before their folder is deleted
+        process.terminate()
+        process.wait()
+
+
+def _create(root: Path, scratch: Path, loaded: Params) -> None:
+    texts = {
+        file: yaml.safe_dump(tree, sort_keys=False) for file, tree in reduced(root, loaded).items()
+    }
+    creation.create(scratch, texts.pop(Path("params.yaml")), texts)
+    (scratch / sample.INGESTED).mkdir()
+    if (root / checkout.NETWORKS).is_dir():
+        shutil.copytree(root / checkout.NETWORKS, scratch / checkout.NETWORKS, dirs_exist_ok=True)
+    if (root / checkout.CELLS).is_file():
+        shutil.copy(root / checkout.CELLS, scratch)
+    cells_file.refresh(scratch, params.load(scratch / "params.yaml"))
+    experiments.link_paths(scratch)
+
+
+def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
+    """The contents of a workspace's params.yaml and recipes for a trial, by path."""
+    files = (Path("params.yaml"), params.FILES["recipes"], params.FILES["methods"])
+    tree, recipes, methods = (_unshared(yaml_files.read(root / file)) for file in files)
+    methods = _unshared(inheritance.completed(methods))
+    profiles = (profile for each in methods.values() for profile in each.values())
+    for entry in (*tree.get("starts", {}).values(), *profiles):
+        if entry.get("training"):
+            _shorten(entry["training"])
+    for name, claim in loaded.claims.items():  # the real steps have passed the check of controls
+        tree["claims"][name]["subject"] = sorted({*claim.subject, "steps"})
+    for name, corpus in loaded.corpora.items():
+        if isinstance(corpus, params.Embedded) or "://" in corpus.source:
+            continue
+        if (root / corpus.source).exists():
+            tree["corpora"][name]["source"] = str((root / corpus.source).resolve())
+        elif (root / "data" / "hr" / name).is_dir():
+            tree["corpora"][name]["source"] = sample.INGESTED
+    return dict(zip(files, (tree, recipes, methods), strict=True))
+
+
+def _shorten(training: dict[str, Any]) -> None:
+    """Cut a recipe to `STEPS`, in place. Parameters that it thaws later are thawed within them."""
+    whole = int(training["iterations"])
+    training.pop("inherits", None)
+    training |= {"iterations": min(whole, STEPS), "validate_every": STEPS, "periods": None}
+    for group in training.get("groups", ()):
+        group["frozen"] = min(int(group["frozen"]), 1 if int(group["frozen"]) < whole else STEPS)
+    for loss in training.get("losses", ()):
+        loss.get("discriminator", {}).pop("periods", None)
+
+
+def _unshared(tree: object) -> Any:
+    """A copy in which YAML's aliases are separate objects."""
+    return json.loads(json.dumps(tree, default=str))

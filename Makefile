@@ -19,7 +19,7 @@ BIN := .venv/bin
 READY := .venv/.ready
 # An environment that was made elsewhere and moved has the old place in all of its scripts.
 MOVED := $(shell test -f .venv/bin/activate && ! test -L .venv && ! grep -qF '$(CURDIR)/.venv' .venv/bin/activate && echo moved)
-DEMO := bicubic lite_clean lite_video dcgu_collage dap_collage ada_vsr_collage seem_lite_segments rdg_lite sdatc_lite star_lite basicvsr_muon lite_tuned_bd cascade_flow
+DEMO := bicubic lite_clean lite_video_v2 dcgu_collage dap_collage ada_vsr_collage seem_lite_segments rdg_lite sdatc_lite star_lite basicvsr_muon lite_tuned_bd cascade_flow
 DEMO_SUITES := downscaled blurred degraded frame_rate buffers
 BENCHMARK_SUITES := benchmark $(addprefix seven_,x4 scales frame_rate compressed realworld rendered)
 STUDIES := fidelity guided robustness online realworld space_time arbitrary_scale rendering compressed

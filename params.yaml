@@ -57,6 +57,7 @@ baselines:                        # methods that are not trained here
   bicubic: {method: bicubic, profile: published, prior: none}
   lite_clean: {method: lite, profile: shipped, prior: none, weights: lite_clean}
   lite_video: {method: lite_video, profile: shipped, prior: none, weights: lite_video}
+  lite_video_v2: {method: lite_video_v2, profile: shipped, prior: none, weights: lite_video_v2}
   dcgu_collage: {method: basicvsr_plusplus_dcgu, profile: claims, prior: none, weights: basicvsr_plusplus_dcgu_collage}
   dap_collage: {method: dap_64, profile: claims, prior: none, weights: dap_64_collage}
   ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
@@ -91,7 +92,7 @@ suites:                           # the tables of the report
     metrics: [psnr, ssim]
   degraded:
     title: H.264 and real-world degradation, restored with and without latent diffusion
-    methods: [bicubic, lite_video, sdatc_lite, star_lite]
+    methods: [bicubic, lite_video, lite_video_v2, sdatc_lite, star_lite]
     corpora: [parallax]
     degradations: [crf25_x4, realworld_x4]
     metrics: [psnr, ssim]

@@ -25,7 +25,11 @@ def run(arguments: Namespace) -> None:
         lines = controls.differences(loaded, claim) or ["nothing"]
         print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)
     locations.link_all(ROOT, loaded)
-    selected = cells_file.selected(ROOT, loaded).stages(loaded)
+    selection = cells_file.selected(ROOT, loaded)
+    selected = selection.stages(loaded)
+    for axis, listed in (1, loaded.tests.corpora), (2, loaded.tests.degradations):
+        for name in sorted({*listed} - {cell[axis] for cell in selection.cells}):
+            print(f"no method is tested on {name}: name it in a suite, or set `cells: all`.")
     data_checks.check(ROOT, loaded, [*selected, *(f"ingest@{name}" for name in loaded.corpora)])
     unread = possible_stores(loaded).keys() - selected
     priors = sorted(stage for stage in unread if stage.startswith(("masks@", "flows@")))

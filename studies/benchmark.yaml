@@ -22,6 +22,8 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [bi_x4]
 
+cells: named
+
 suites:
   benchmark:
     title: Pretrained networks on Vid4 under BI ×4

@@ -46,6 +46,8 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [space_time], metrics: [psnr, ssim]}
   degradations: [aniso_x4_t2]
 
+cells: named
+
 suites:
   claims_ada_vsr:
     title: Ada-VSR with and without meta-training and adaptation, first seeds

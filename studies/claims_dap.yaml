@@ -29,6 +29,8 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [bi_x4]
 
+cells: named
+
 suites:
   claims_dap:
     title: DAP with and without its alignment, first seeds

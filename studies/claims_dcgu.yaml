@@ -29,6 +29,8 @@ tests:                            # passes as long as the training's clips: on l
     vid4: {split: test, passes: {window: 5, overlap: 0}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [bi_x2, bi_x4, bi_x8]
 
+cells: named
+
 suites:
   claims_dcgu:
     title: Upsamplers for any scale, first seeds

@@ -23,6 +23,8 @@ tests:
     path_traced: {split: test, passes: {window: 100, overlap: 10}, protocols: [rendering], metrics: [psnr, ssim]}
   degradations: [rendered]
 
+cells: named
+
 suites:
   claims_rdg:
     title: RDG-S with and without its buffers, first seeds

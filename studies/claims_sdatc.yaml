@@ -42,6 +42,8 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim, warping_error_dis]}
   degradations: [crf_mixed_x4]
 
+cells: named
+
 suites:
   claims_sdatc:
     title: A small SDATC with and without its prompts and STAM, first seeds

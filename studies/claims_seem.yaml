@@ -35,6 +35,8 @@ tests:                            # passes as long as the training's clips: on l
     vid4: {split: test, passes: {window: 6, overlap: 0}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [bi_x4]
 
+cells: named
+
 suites:
   claims_seem:
     title: BasicVSR with and without SEEM, first seeds

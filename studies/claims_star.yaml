@@ -29,6 +29,8 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [realworld_x4]
 
+cells: named
+
 suites:
   claims_star:
     title: A small STAR with and without its frequency loss, first seeds

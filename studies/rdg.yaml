@@ -24,6 +24,8 @@ tests:
     game: {split: test, passes: {window: 100, overlap: 10}, protocols: [rendering], metrics: [psnr, ssim]}
   degradations: [rendered]
 
+cells: named
+
 suites:
   rdg_results:
     title: RDG, results

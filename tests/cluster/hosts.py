@@ -16,7 +16,7 @@ from pathlib import Path
 NAMES = ("head", "worker1", "worker2", "laptop", "services")
 ADDRESSES = {name: f"10.77.0.{number}" for number, name in enumerate(NAMES, 1)}
 
-_ENTER = 'hostname "$1"; mount --bind "$0/$1/hosts" /etc/hosts; mount --bind "$0/$1" "$0/d"; cd "$0/d/$2"; shift 2; exec "$@"'
+_ENTER = 'hostname "$1"; mount --bind "$0/$1/hosts" /etc/hosts; mount --bind /dev/null /etc/resolv.conf; mount --bind "$0/$1" "$0/d"; cd "$0/d/$2"; shift 2; exec "$@"'
 
 
 def ip(*words):

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
+import shutil
+import time
 
 import cv2
 import pytest
 from skimage import data
 
-from pipelines import results
+from pipelines import results, weights
 from tests.cluster.hosts import hosts
-from tests.cluster.lab import S3, Lab, lacking
+from tests.cluster.lab import S3, WORKERS, Lab, lacking
 from tests.support import choices
 from tests.support.project import ROOT, recall_analyses, smallest
 
@@ -79,3 +81,71 @@ def test_local_footage_is_trained_on_two_hosts_and_reported_on_the_laptop(lab):
     runs = "import mlflow; print(mlflow.search_runs(experiment_names=['vsr/methods']).status)"
     assert "FINISHED" in lab.python(runs)
     assert lab.hosts.environment["AWS_SECRET_ACCESS_KEY"] not in log
+
+
+def wait_until(condition, job):
+    while not condition():
+        assert job.poll() is None, job.log.read_text()
+        time.sleep(1)
+
+
+def with_priors_and_a_claim(tree):
+    small = tree["methods"]["basicvsr"]["small"]
+    small["training"] |= {"iterations": 200, "validate_every": 200}
+    tree["methods"]["basicvsr"]["wide"] = small | {"options": small["options"] | {"channels": 8}}
+    tree["experiments"]["wide"] = tree["experiments"]["basicvsr_bi"] | {"profile": "wide"}
+    tree["claims"] = {
+        "width": {
+            "with": "wide",
+            "without": "basicvsr_bi",
+            "degradation": "bi_x4",
+            "metric": "psnr",
+        }
+    }
+    shipped = choices.shipped(ROOT)
+    tree["priors"] = shipped["priors"]
+    tree["priors"]["raft"]["enlarge"] = 2
+    tree["degradations"] = tree["tests"]["degradations"] = ["bi_x4", "bi_x4_t2"]
+    tree["masks"] = {"sam": {"prior": "sam_tiny", "frames": "lr/mine/bi_x4"}}
+    tree["flows"] = {"raft": {"prior": "raft", "frames": "lr/mine/bi_x4_t2"}}
+    tree["methods"] |= {name: shipped["methods"][name] for name in ("seem_lite", "cascade")}
+    tree["baselines"] = {
+        "seem": shipped["baselines"]["seem_lite_sam"],
+        "cascade": shipped["baselines"]["cascade_flow"] | {"prior": "raft"},
+    }
+
+
+@pytest.mark.long
+def test_a_study_of_real_footage_survives_outages(shared_data, shared_weights, lab):
+    if not (sam := weights.local("sam2.1_hiera_tiny")):
+        pytest.skip("needs SAM: run `vsr weights sam2.1_hiera_tiny`")
+    shutil.copytree(sam, lab.hosts.folder / sam.name)
+    shutil.copy(shared_weights / "raft_small_torchvision.pth", lab.hosts.folder)
+    shutil.copytree(shared_data / "scenes", lab.hosts.folder / "laptop/home/clips")
+    root = prepare(lab, {"kind": "videos", "splits": {"camel": "test"}}, with_priors_and_a_claim)
+    job = lab.hosts.start("laptop", "vsr", "submit", cwd=STUDY)
+
+    wait_until(lambda: any(lab.hosts.folder.glob("head/home/vsr-jobs/*/.vsr/work/*/last.pt")), job)
+    lab.hosts.cable("worker2", "down")
+    wait_until(lambda: "with 1 instead of 2 workers" in job.log.read_text(), job)
+    lab.s3.kill()
+    time.sleep(60)
+    lab.start_s3()
+    wait_until(lambda: re.search(r"\[train@\w+\] uploaded", job.log.read_text()), job)
+    for name in "head", *WORKERS:
+        lab.hosts.kill(name)
+    assert job.wait()
+    lab.hosts.erase("head")
+    lab.hosts.cable("worker2", "up")
+    lab.start_ray()
+
+    log = lab.hosts.run("laptop", "vsr", "submit", cwd=STUDY)
+    print(job.log.read_text(), log)
+    assert stages(job.log.read_text(), "uploaded") & stages(log, "started") <= {
+        "code",
+        "source@mine",
+    }
+    assert {"masks@sam", "flows@raft"} <= stages(job.log.read_text() + log, "done")
+    assert "width" in (root / "report/claims.csv").read_text()
+    verdicts = "import mlflow; print(mlflow.search_runs(experiment_names=['vsr/claims'])['tags.vsr.verdict'])"
+    assert "not significant" in lab.python(verdicts)  # as one test clip must give

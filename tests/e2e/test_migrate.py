@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pipelines import networks, params
+from pipelines import networks, params, results
 from pipelines.clips.store import Store
 from pipelines.runtime import migration, tracking
 from pipelines.runtime.dvc import lineage
@@ -160,6 +160,24 @@ def test_later_releases_retrain_nothing_and_resume(release, tmp_path):
     unchanged = lock2.on_disk(root).items() & lockfile.released()
     assert not [path for path, _ in unchanged if "/stages/" in path]
     lockfile.check_migrated(root)
+    assert migrate(root).startswith("Nothing to do")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("footage", ["here", "elsewhere"])
+def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage, tmp_path):
+    root = unpack("ec3646d", tmp_path)
+    if footage == "elsewhere":
+        shutil.rmtree(root / "clips")
+        edit(root / PARAMS, "\nsuites:", "\ncells: named\nsuites:")  # as after `git pull`
+    before, stages = contents(root / "results"), set(lockfile.read(root))
+    with pytest.raises(VSRError, match="run `vsr migrate`"):
+        lockfile.check_migrated(root)
+    assert "No finished training is outdated" in migrate(root)
+    assert changed(root) <= {"check"} and contents(root / "results") == before
+    with closing(StageGraph(root)) as graph:
+        assert stages - graph.needs.keys() <= {"in_step@tiny"}
+    assert [cell.degradation for cell in results.load(root / "results")] == ["bd_x4", "bi_x4"]
     assert migrate(root).startswith("Nothing to do")
 
 

@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines import params
+from pipelines.support import user_code
 from pipelines.support.errors import VSRError
 
 NAME = "DVC_EXP_NAME"
@@ -110,6 +111,10 @@ def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
         for name, entry in getattr(loaded, place).items():
             if weights := getattr(entry, "weights", None):
                 yield f"{place}.{name}.weights", weights
+    for method, profiles in loaded.methods.items():
+        for name, profile in profiles.items():
+            if profile.network:
+                yield f"{method}.{name}.network.class", user_code.split(profile.network.class_)[0]
     for name, external in loaded.externals.items():
         if external.folder:
             yield f"externals.{name}.folder", external.folder

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import chdir, closing, contextmanager, suppress
 from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -63,7 +63,8 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
 
     left = {name for name in stages if StageName(name).group not in REFRESHED}
     order = [name for name in TopologicalSorter(graph).static_order() if name in left]
-    with _pulling, _opened(root) as repo, repo.lock, cached_params():
+    # The run cache looks for dvc.yaml in the working directory.
+    with _pulling, chdir(root), _opened(root) as repo, repo.lock, cached_params():
         if first:
             with suppress(RunCacheNotSupported):  # as for a remote on HTTP; dvc.lock still serves
                 repo.stage_cache.pull(None)

@@ -212,7 +212,7 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
             run_config=RunConfig(
                 name=name,
                 storage_path=str(storage.resolve()),
-                failure_config=FailureConfig(max_failures=0, max_preemption_failures=0),
+                failure_config=FailureConfig(max_failures=0, max_preemption_failures=0),  # type: ignore[call-arg]
             ),
         )
     except TrainingFailedError as error:

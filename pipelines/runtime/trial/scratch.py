@@ -90,8 +90,10 @@ def _create(root: Path, scratch: Path, loaded: Params) -> None:
     (scratch / sample.INGESTED).mkdir()
     if (root / checkout.NETWORKS).is_dir():
         shutil.copytree(root / checkout.NETWORKS, scratch / checkout.NETWORKS, dirs_exist_ok=True)
-    if (root / checkout.CELLS).is_file():
-        shutil.copy(root / checkout.CELLS, scratch)
+    for file in checkout.CELLS, inheritance.DEFAULTS:
+        (scratch / file).unlink(missing_ok=True)
+        if (root / file).is_file():
+            shutil.copy(root / file, scratch / file)
     cells_file.refresh(scratch, params.load(scratch / "params.yaml"))
     experiments.link_paths(scratch)
 

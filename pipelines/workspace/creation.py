@@ -97,7 +97,7 @@ def commit(root: Path) -> None:
     ).returncode
     identity = () if has_identity else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
-    files += [str(path) for path in (CELLS, DEFAULTS, schemas.FOLDER) if (root / path).exists()]
+    files += [str(path) for path in (DEFAULTS, schemas.FOLDER) if (root / path).exists()]
     _run(root, "git", "add", "--force", "--", *files)
     _run(
         root,

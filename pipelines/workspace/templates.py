@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
+from typing import Any
 
 from pipelines import params
 from pipelines.support import checkout
@@ -17,6 +19,18 @@ _CODE_INSTALLED = (
     "    always_changed: true # the installed package lies outside the workspace; "
     "unchanged fingerprints make nothing stale\n"
 )
+
+_GROUPS = (
+    *("source", "ingest", "given", "in_step", "degrade", "masks", "flows"),
+    *(kind + end for kind in ("score", "measure") for end in ("", "_baseline", "_external")),
+)
+NO_CELLS: dict[str, Any] = {
+    "about": "Generated from params.yaml. Commit it with dvc.lock, and edit only `targets`.",
+    "cells": "named",
+    "targets": [],
+    "graph": {group: {} for group in _GROUPS},
+}
+"""The cells.json of an empty workspace. With it, any `dvc` can reach the stage that fills it."""
 
 _GITIGNORE = (
     "/.venv/\n/.vsr/\n/data/\n/results/\n/report/\n/mlflow.db*\n/mlruns/\n"
@@ -40,6 +54,7 @@ def files(root: Path) -> dict[Path, str]:
         *plots,
     ]
     texts = {path: (checkout.SHIPPED / path).read_text(encoding="utf-8") for path in copied}
+    texts[checkout.CELLS] = f"{json.dumps(NO_CELLS, indent=1)}\n"
     if checkout.python(root) == checkout.PLAIN:
         return texts | {Path(".gitignore"): (root / ".gitignore").read_text(encoding="utf-8")}
     graph = texts[Path("dvc.yaml")].replace(f"{checkout.PLAIN} stages.", f"{checkout.SAFE} stages.")

@@ -345,12 +345,13 @@ def test_a_metric_without_weights_and_a_clip_that_fails_are_named(
     measure("psnr", "tof_farneback")
     changed = json.loads(project.run("dvc", "status", "--json"))
     assert {name.partition("@")[0] for name in changed} == {
+        "code",
         "check",
         "score",
         "score_baseline",
         "report",
     }
-    assert stages_run(project.run("dvc", "repro", stage)) == {stage}  # nothing is restored
+    assert stages_run(project.run("dvc", "repro", stage)) == {"code", stage}  # nothing is restored
     found = json.loads(path.read_text())["protocols"]
     (clip,) = found["y"]["clips"]
     assert found["y"]["metrics"]["psnr"] == plain["protocols"]["y"]["metrics"]["psnr"]
@@ -399,7 +400,7 @@ def test_a_new_degradation_line_runs_only_its_stages(project: Project) -> None:
     project.change(
         lambda params: params["degradations"].append("realworld_x4")
     )  # everything is random in it
-    readers_of_all_params = {"check", "report"}
+    readers_of_all_params = {"code", "check", "report"}
     run = stages_run(project.run("dvc", "repro"))
     assert run == {"degrade@parallax-realworld_x4", *readers_of_all_params}
     assert (

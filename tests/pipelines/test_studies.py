@@ -76,6 +76,7 @@ def test_the_small_studies_are_the_released_params():
     assert tree.pop("claims") == {}
     for each in (tree, RELEASED, tree["tests"], RELEASED["tests"]):
         each["degradations"].sort()
+    assert tree.pop("cells") == "named"
     assert tree == {key: value for key, value in RELEASED.items() if key not in params.FILES}
 
 
@@ -198,7 +199,7 @@ def test_a_study_that_needs_footage_is_only_named(vsr, root):
 def test_the_list_says_needs_and_costs(vsr):
     shown = vsr("add", "--list", "seem", "starter").out
     assert (
-        "18 stages; 1 training, 1,000 steps in all" in shown
+        "16 stages; 1 training, 1,000 steps in all" in shown
         and "reds in datasets/REDS" in shown
         and "sam_vit_h" in shown
     )

@@ -24,15 +24,11 @@ from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.support import atomic
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
+from pipelines.workspace.templates import NO_CELLS
 
 OF_SPLITS = ("degrade@", "masks@", "flows@")
 """Prefixes of the stages that may cover only one split."""
 
-_ABOUT = "Generated from params.yaml. Commit it with dvc.lock, and edit only `targets`."
-_GROUPS = (
-    *("source", "ingest", "given", "in_step", "degrade", "masks", "flows"),
-    *(kind + end for kind in ("score", "measure") for end in ("", "_baseline", "_external")),
-)
 _USUAL_SCALE = 4
 
 
@@ -75,8 +71,7 @@ def keep(root: Path, loaded: Params, stages: Iterable[str]) -> bool:
         complete = {name for name in plain.stages(loaded) if not plain.stores.get(name)}
         targets = {*old.get("targets", ()), *(name for name in stages if name not in complete)}
         selection = select(loaded, targets)
-        new = {
-            "about": _ABOUT,
+        new = NO_CELLS | {
             "cells": loaded.cells,
             "targets": sorted(targets & selection.stages(loaded)),
             "graph": _graph(root, loaded, selection),
@@ -105,7 +100,7 @@ def _read(root: Path) -> dict[str, Any]:
 
 def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[str, object]]:
     """The values that dvc.yaml needs for each stage, by group and key."""
-    graph: dict[str, dict[str, object]] = {group: {} for group in _GROUPS}
+    graph: dict[str, dict[str, object]] = {group: {} for group in NO_CELLS["graph"]}
 
     def add(stage: str, **values: str) -> None:
         graph[StageName(stage).group][StageName(stage).key] = values

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pipelines import params
 from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import sources
+from pipelines.runtime.dvc import cells_file, sources
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.errors import VSRError
@@ -39,6 +39,8 @@ class StageGraph:
         from dvc.repo import Repo
 
         self._root = root
+        if cells_file.is_used(root):
+            cells_file.refresh(root, params.load(root / "params.yaml"))
         with self._translate_errors():
             self._repo = Repo(str(root), _wait_for_lock=True)  # waits for other commands of DVC
             index = self._repo.index

@@ -382,7 +382,7 @@ class Pool(Generic[Job, Result]):
         try:
             value = ray.get(next(call) if isinstance(call, ObjectRefGenerator) else call)
             if attempt.writes:
-                value, *others = value
+                value, *others = cast("list[Result]", value)
                 self._receive_more(attempt, others)
             attempt.received += self._sink.receive(clip, value)
         except StopIteration:

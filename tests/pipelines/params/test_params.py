@@ -545,16 +545,16 @@ def test_every_map_of_params_drives_the_graph() -> None:
         "baselines",
     )
     for name in maps:
-        assert f"${{{name}}}" in text
+        group = {"corpora": "ingest", "degradations": "degrade"}.get(name, name)
+        assert f"${{{name}}}" in text or f"${{graph.{group}}}" in text
         for entry in loaded[name]:
             assert not re.search(
                 rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")
             ), entry
-    for name in loaded["tests"]:
-        assert f"${{tests.{name}}}" in text
+    assert "${graph.score}" in text
     assert (
-        text.count("persist: true") == 1
-    )  # such a stage is never restored from the run cache, which suits only `code`
+        text.count("persist: true") == 2
+    )  # such a stage is never restored from the run cache, which suits only `code` and `source`
     assert (
         "cache: false" not in text
     )  # `dvc repro --pull` would take such an output for pulled, and leave it missing

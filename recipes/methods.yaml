@@ -542,6 +542,9 @@ smfanet:                        # ECCV 2024
 
 image:                          # any single-image network that spandrel supports, created from its weights file
   published: {}
+  tuned:                        # for an experiment whose `start` is a baseline of this method
+    training: {<<: *lite_tuned, iterations: 300, batch: 4, crop: 32, clip_length: 1, rate: 1.0e-4, optimiser: *adam, validate_every: 100,
+               validate_on: {frames: 2, crop: 96}}
 
 dap_64:                         # WACV 2023; the authors published no code, so schedule and loss are ours
   published:

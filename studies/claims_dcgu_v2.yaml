@@ -32,6 +32,8 @@ tests:
     vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
   degradations: [bi_x2, bi_x4, bi_x8]
 
+cells: named
+
 suites:
   claims_dcgu_v2:
     title: Upsamplers for any scale, first seeds

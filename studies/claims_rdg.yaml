@@ -2,7 +2,7 @@
 
 corpora:                          # `collage` and Vid4 have no G-buffers
   path_traced: {kind: parallax, source: data/code/parallax.json, seed: 12, height: 192, width: 256, frames: 10,
-                rendered: {scale: 4, noise: 0.1}, clips: {train: 150, validation: 12, test: 18}}
+                rendered: {scale: 4, noise: 0.1, varied: 0.9}, clips: {train: 150, validation: 12, test: 18}}
 
 experiments:
   rdg_full_1: {method: rdg_s, profile: claims, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 1}
@@ -35,7 +35,7 @@ suites:
 
 claims:                           # each is judged on every tested corpus separately, because renderers differ
   rdg_buffers: {title: "RDG's depth, normals and albedo help", with: [rdg_full_1, rdg_full_2, rdg_full_3],
-                without: [rdg_motion_1, rdg_motion_2, rdg_motion_3], degradation: rendered, metric: psnr, margin: 0.05, pooled: false}
+                without: [rdg_motion_1, rdg_motion_2, rdg_motion_3], degradation: rendered, metric: psnr, margin: 0.05, by_corpus: true}
   rdg_over_safmn: {title: RDG-S beats SAFMN, with: [rdg_full_1, rdg_full_2, rdg_full_3],
-                   without: [rdg_safmn_1, rdg_safmn_2, rdg_safmn_3], degradation: rendered, metric: psnr, margin: 0.05, pooled: false,
+                   without: [rdg_safmn_1, rdg_safmn_2, rdg_safmn_3], degradation: rendered, metric: psnr, margin: 0.05, by_corpus: true,
                    published: {with: 29.37, without: 29.33, source: results}}

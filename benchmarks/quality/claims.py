@@ -165,8 +165,9 @@ def _print_by_corpus(file: Path) -> None:
     for corpus, first_protocol in rows.drop_duplicates("corpus")[["corpus", "protocol"]].to_numpy():
         for finding in findings(file, corpus):
             claim = finding.claim
-            plain = means[corpus, claim.degradation, claim.protocol or first_protocol, claim.metric]
-            scores = map(finding.metric.write, (*(finding.means or ()), plain))
+            plain = corpus, claim.degradation, claim.protocol or first_protocol, claim.metric
+            values = *(finding.means or ()), means.get(plain)  # only suites test the baseline
+            scores = ("–" if value is None else finding.metric.write(value) for value in values)
             row(finding.key, corpus, *scores, *finding.cells()[3:])
 
 

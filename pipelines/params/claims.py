@@ -34,7 +34,7 @@ class Claim(Strict):
     for those that `subject` names. `note` is a caveat that is shown beside the verdict.
 
     An effect whose whole interval lies within ±`margin`, in the metric's unit, is negligible. With
-    `pooled: false`, each corpus gets a verdict of its own.
+    `by_corpus: true`, each corpus gets a verdict of its own.
     """
 
     model_config = ConfigDict(serialize_by_alias=True)
@@ -50,7 +50,7 @@ class Claim(Strict):
     published: PublishedFigures | None = None
     note: str | None = None
     margin: Margin | None = None
-    pooled: bool = True
+    by_corpus: bool = False
 
     @property
     def experiments(self) -> list[str]:

@@ -166,7 +166,7 @@ def findings(params: Params, cells: Iterable[Cell]) -> list[Finding]:
     """Judge every claim of params.yaml, in its order.
 
     A claim gets a verdict only when all of its experiments have been scored on all of its corpora.
-    Corpora to which none of them applies are left out. A claim that is not `pooled` has a finding
+    Corpora to which none of them applies are left out. A claim with `by_corpus` has a finding
     for each corpus.
     """
     index = tables.find(cells)
@@ -181,7 +181,7 @@ def findings(params: Params, cells: Iterable[Cell]) -> list[Finding]:
                 for name in claim.experiments
             )
         ]
-        if claim.pooled or not corpora:
+        if not (claim.by_corpus and corpora):
             found.append(_finding(params, key, corpora, index))
         else:
             found += [

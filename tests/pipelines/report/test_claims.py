@@ -136,7 +136,9 @@ def test_corpora_that_are_not_pooled_have_their_own_verdicts(tmp_path):
     score(tmp_path, GAINS)
     score(tmp_path, -GAINS, corpus="mine")
     assert judged(tmp_path, two_corpora()).verdict == "not significant"
-    found = claims.findings(checked(two_corpora(pooled=False)), results.load(tmp_path / "results"))
+    found = claims.findings(
+        checked(two_corpora(by_corpus=True)), results.load(tmp_path / "results")
+    )
     assert [(each.key, each.title, each.verdict) for each in found] == [
         ("width@parallax", "width, on parallax", "confirmed"),
         ("width@mine", "width, on mine", "contradicted"),
@@ -173,7 +175,9 @@ def test_a_narrow_verdict_does_not_survive_beside_an_undecided_one(tmp_path):
     score(tmp_path, GAINS - 0.2)
     assert judged(tmp_path, tree()).survives
     score(tmp_path, GAINS - 0.5, corpus="mine")
-    found = claims.findings(checked(two_corpora(pooled=False)), results.load(tmp_path / "results"))
+    found = claims.findings(
+        checked(two_corpora(by_corpus=True)), results.load(tmp_path / "results")
+    )
     assert [each.verdict + each.mark for each in found] == ["confirmed", "not significant"]
 
 

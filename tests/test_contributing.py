@@ -86,7 +86,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     `vsr degrade` with the new recipe.
     """
     root = tmp_path_factory.mktemp("contributing")
-    for folder in ("models", "pipelines", "stages", "recipes"):
+    for folder in ("models", "pipelines", "stages", "recipes", "networks", "vsr"):
         shutil.copytree(ROOT / folder, root / folder)
     for file in ("params.yaml", "dvc.yaml", "pyproject.toml"):
         shutil.copy(ROOT / file, root)
@@ -116,7 +116,7 @@ def shown(project: Path, key: str) -> str | list[object]:
 @pytest.mark.slow
 def test_a_method(project: Path) -> None:
     assert "nearest" in shown(project, "card") and "nearest" in shown(project, "tested")
-    assert "models.nearest" in code_deps.of_network("nearest", project)
+    assert "models.nearest" in code_deps.of_network("nearest", project, project / "networks")
 
 
 def test_a_degradation_step(project: Path) -> None:

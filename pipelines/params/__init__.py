@@ -250,6 +250,7 @@ def load(path: Path | None = None) -> Params:
         if name in tree:
             raise VSRError(f"{path.name}: {name!r} belongs in another file: move it to {file}.")
         tree[name] = yaml_files.read(path.parent / file)
+    inheritance.add_defaults(tree["methods"], path.parent)
     try:
         params = Params.model_validate(tree)
     except ValidationError as error:

@@ -46,6 +46,7 @@ def install(folder):
 
 @pytest.mark.long
 def test_the_tutorial_ends_in_a_verdict_in_the_report_and_in_mlflow(tmp_path):
+    spandrel = pytest.importorskip("spandrel")
     scripts = install(tmp_path)
     environment = {
         name: value
@@ -68,3 +69,5 @@ def test_the_tutorial_ends_in_a_verdict_in_the_report_and_in_mlflow(tmp_path):
     (run,) = client.search_runs([client.get_experiment_by_name("vsr/claims").experiment_id])
     assert (run.info.run_name, run.data.tags["vsr.verdict"]) == ("skip_helps", "confirmed")
     assert run.data.metrics["effect"] == pytest.approx(float(row["effect"]))
+    assert "swin" in (workspace / "report" / "index.html").read_text()
+    assert spandrel.ModelLoader().load_from_file(workspace / "swin.pth").architecture.id == "SwinIR"

@@ -1,0 +1,144 @@
+"""Scene cuts and repeated clips in a user's corpus, and the files that `vsr init` writes."""
+
+import json
+
+import cv2
+import jsonschema
+import numpy as np
+import pytest
+from skimage import data
+
+from pipelines import params
+from pipelines.evaluation.leaks import Leaks
+from pipelines.evaluation.repeats import repeats
+from pipelines.params import inheritance, yaml_files
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.support import checkout
+from pipelines.training.batches.samplers import source
+from pipelines.training.batches.shots import cuts_to_avoid
+from pipelines.workspace import creation
+from tests.support import moving
+
+PARAMS = """
+version: 3
+corpora:
+  own: {kind: videos, source: a, split: train, splits: {t: test}}
+  other: {kind: videos, source: b, split: train, splits: {t: test}}
+degradations: [bi_x4]
+experiments:
+  first: &first {method: basicvsr, profile: small, corpus: own, degradation: bi_x4, prior: none, start: scratch}
+  second: {<<: *first, corpus: other, start: first}
+baselines: {}
+tests:
+  corpora:
+    other: {split: test, passes: {window: 9, overlap: 0}, protocols: [Y], metrics: [PSNR]}
+  degradations: [bi_x4]
+"""
+
+
+@pytest.fixture
+def root(tmp_path, monkeypatch):
+    monkeypatch.setattr(creation, "_repositories", lambda root: None)
+    creation.create(tmp_path, PARAMS)
+    return tmp_path
+
+
+def store(path, clips):
+    return moving.store(
+        path,
+        {name: (split, [{"rgb": f} for f in frames]) for name, (split, frames) in clips.items()},
+    )
+
+
+def pan(photo, frames=12):
+    return np.stack([photo[60:204, 90 + 2 * t : 282 + 2 * t] for t in range(frames)])
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+@pytest.mark.parametrize("in_step", [True, False])
+def test_only_a_new_workspace_keeps_its_samples_within_shots(is_new, in_step, root):
+    if not is_new:
+        (root / inheritance.DEFAULTS).unlink()
+    loaded = params.load(root / "params.yaml")
+    steps = loaded.recipes["bi_x4"] if in_step else None
+    changes = {"crop": 4, "clip_length": 4, "degradation": steps}
+    training = loaded.methods["basicvsr"]["small"].training.model_copy(update=changes)
+    video = np.concatenate([pan(data.chelsea() // 4, 7), pan(data.coffee() // 4 + 190, 6)])
+    hr, lr = (
+        store(root / name, {"a": ("train", clip), "t": ("test", clip)})
+        for name, clip in (("own", video), ("lr", video[:, ::4, ::4].copy()))
+    )
+    cuts, (note,) = cuts_to_avoid(loaded, "own", training, root)
+    batch = source(training, hr, None if in_step else lr, {}, cuts).batch(0, range(60))
+    bright_frames = set((batch["hr"].mean((2, 3, 4)) > 0.5).sum(1).tolist())
+    assert bright_frames == ({0, 4} if is_new else {0, 1, 2, 3, 4})
+    assert note.level == ("info" if is_new else "warning") and "'a' has 1" in note
+
+
+def test_the_defaults_are_a_dependency_of_trainings(root):
+    path = fingerprints.PROFILES / "basicvsr.small.json"
+    before = fingerprints.of(path, root)
+    (root / inheritance.DEFAULTS).write_text("within_shots: false")
+    assert fingerprints.of(path, root) != before
+
+
+def test_copies_are_found_but_not_common_bars_titles_or_black_frames(tmp_path):
+    def worse(frame):
+        small = cv2.resize(frame, (120, 80), interpolation=cv2.INTER_AREA)
+        return cv2.imdecode(cv2.imencode(".jpg", small, [cv2.IMWRITE_JPEG_QUALITY, 30])[1], 1)
+
+    def edited(photo):
+        clip = pan(photo, 60)
+        clip[:5], clip[30:] = pan(data.rocket(), 5), 0
+        clip[:, :30] = clip[:, -30:] = 0
+        return clip
+
+    cat = pan(data.chelsea(), 40)
+    clips = {
+        "cat": ("train", cat),
+        "cup": ("train", edited(data.coffee())),
+        "pet": ("test", np.stack([worse(frame) for frame in cat[13:18]])),
+        "astronaut": ("test", edited(data.astronaut())),
+        "black": ("test", 0 * cat),
+    }
+    hr = store(tmp_path / "hr", clips)
+    assert repeats(hr, hr.split("train"), hr, hr.split("test")) == {"pet": "cat"}
+    assert repeats(hr, hr.split("train"), hr, [hr.clip("black")]) == {}
+
+
+def test_a_test_clip_is_found_in_the_corpus_of_the_start(root):
+    store(root / "own", {"cat": ("train", pan(data.chelsea()))})
+    store(
+        root / "other", {"cup": ("train", pan(data.coffee())), "t": ("test", pan(data.chelsea()))}
+    )
+    (note,) = Leaks(params.load(root / "params.yaml"), root).of("second", "other")
+    assert note.level == "warning" and "clip 't' repeats 'cat'" in note
+
+
+def test_metrics_and_protocols_may_be_in_capitals(root):
+    test = params.load(root / "params.yaml").tests.corpora["other"]
+    assert (test.protocols, test.metrics) == (["y"], ["psnr"])
+
+
+@pytest.mark.slow
+def test_the_schemas_accept_what_is_shipped_and_refuse_a_misspelt_key(root):
+    def validator(file):
+        link = (root / file).read_text().partition("\n")[0].partition("$schema=")[2]
+        return jsonschema.Draft202012Validator(
+            json.loads(((root / file).parent / link).read_text())
+        )
+
+    for file in "params.yaml", inheritance.DEFAULTS, *params.FILES.values():
+        validator(file).validate(yaml_files.read(root / file))
+    for study in (checkout.SHIPPED / "studies").glob("claims_*.yaml"):
+        tree = yaml_files.read(checkout.SHIPPED / "params.yaml")
+        validator("params.yaml").validate(
+            tree | {"claims": yaml_files.read(study).get("claims", {})}
+        )
+    recipes = [{"inherits": "a.b", "batch": 2}, {"inherits": "a.b", "bacth": 2}, {"batch": 2}]
+    methods = validator(params.FILES["methods"])
+    assert [methods.is_valid({"a": {"c": {"training": each}}}) for each in recipes] == [
+        True,
+        False,
+        False,
+    ]

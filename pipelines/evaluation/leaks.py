@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -26,9 +26,15 @@ def marked(cells: list[Cell], loaded: Params, root: Path) -> list[Cell]:
     results = []
     for cell, notes in zip(cells, found, strict=True):
         caveats = {CAVEAT for note in notes if note.level == "warning"}
-        changes = {"notes": (*cell.notes, *map(str, notes)), "caveats": (*cell.caveats, *caveats)}
+        changes = {"notes": (*cell.notes, *notes), "caveats": (*cell.caveats, *caveats)}
         results.append(cell.model_copy(update=changes))
     return results
+
+
+def sentences(cells: Iterable[Cell]) -> list[str]:
+    """The warnings that `marked` has added to results, each once, for the top of the report."""
+    notes = dict.fromkeys(note for cell in cells for note in cell.notes if isinstance(note, Note))
+    return [f"Warning: {note}." for note in notes if note.level == "warning"]
 
 
 class Leaks:

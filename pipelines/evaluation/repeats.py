@@ -3,7 +3,7 @@
 A frame is described by the low frequencies of its luma. Similar descriptors meet in hash tables of
 random hyperplanes (Charikar, "Similarity Estimation Techniques from Rounding Algorithms", STOC
 2002), so each frame is compared with a bounded number of others. Cropped or mirrored copies are not
-found. Accuracy: docs/datasets.md.
+found.
 """
 
 from __future__ import annotations

@@ -162,7 +162,7 @@ def _content(
         "distance": footage.DISTANCE,
         "answers": rankings,
         "sentence": answer.sentence(rankings) if rankings else "",
-        "caveat": answer.caveat(rankings),
+        "caveat": " ".join([*leaks.sentences(cells), answer.caveat(rankings)]).strip(),
         "verdicts": judged,
         "verdict_count": verdicts.count(judged),
         "verdict_columns": verdicts.COLUMNS,

@@ -153,7 +153,7 @@ class Params(Strict):
     """Other tools, by their results or their command."""
     tests: Tests
     """What methods can be tested on, and how."""
-    cells: Literal["all", "named"] = "all"
+    cells: Literal["all", "named"] | None = None
     """With `named`, a method that suites or claims name is tested only on their pairs, and LR clips
     and priors that nothing reads are not made."""
     suites: dict[Name, Suite] = {}

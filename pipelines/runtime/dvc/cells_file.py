@@ -72,7 +72,7 @@ def keep(root: Path, loaded: Params, stages: Iterable[str]) -> bool:
         targets = {*old.get("targets", ()), *(name for name in stages if name not in complete)}
         selection = select(loaded, targets)
         new = NO_CELLS | {
-            "cells": loaded.cells,
+            "cells": loaded.cells or "all",
             "targets": sorted(targets & selection.stages(loaded)),
             "graph": _graph(root, loaded, selection),
         }

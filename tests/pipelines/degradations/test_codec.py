@@ -331,3 +331,11 @@ def test_an_encoder_that_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPa
             with pytest.raises(VSRError, match=f"no {encoder}"):
                 coded(CRF25 if op == "x264" else MPEG4, counting(1))
     assert len(calls.read_text().splitlines()) == 2  # one question per encoder
+
+
+@pytest.mark.parametrize(("width", "encoded"), [(40, "50x24"), (52, "52x24")])
+def test_x265_gets_no_frames_so_narrow_that_it_corrupts_the_heap(width, encoded):
+    step = {"op": "x265", "crf": 27, "preset": "medium", "fps": 25}
+    with codec.compress(step, np.zeros((3, 24, width, 3), np.uint8)) as (frames, record):
+        assert np.shape(list(frames)) == (3, 24, width, 3)
+    assert encoded in record["arguments"]["coder"]

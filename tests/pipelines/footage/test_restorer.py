@@ -7,6 +7,7 @@ from pipelines import api
 from pipelines.footage import pieces, restorer
 from pipelines.restoring import scenes
 from pipelines.restoring.speed import PLAIN
+from tests.support import front_door
 from tests.support.networks.spies import Spy
 
 
@@ -92,3 +93,11 @@ def test_cuts_on_the_way_are_those_of_the_whole_clip(seed):
     assert (
         scenes.cuts(frames) == scenes.cuts_of([scenes.signature(frame) for frame in frames]) != []
     )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("scale", "warns"), [(1, True), (2, False), (6, True)])
+def test_a_scale_outside_the_training_gets_a_warning(scale, warns, vsr, tmp_path):
+    clip = front_door.put(tmp_path / "in", front_door.moving(2, 16, 16))
+    done = vsr("restore", clip, tmp_path / "out", "--weights", "lite_video_v2", "--scale", scale)
+    assert done.code == 0 and ("trained for the scales 1.75" in done.out + done.err) == warns

@@ -68,12 +68,12 @@ stages:
     foreach: ${graph.source}
     do:
       desc: checksum of the footage of ${key}
-      cmd: python -m stages.source --corpus ${key}
+      cmd: python -m stages.preflight.source --corpus ${key}
       always_changed: true # DVC would walk the folder for each stage; an unchanged checksum makes nothing stale
       params:
         - corpora.${key}.source
       deps:
-        - data/code/stages/source.json
+        - data/code/stages/preflight.source.json
       outs:
         - data/sources/${key}.json:
             persist: true

@@ -330,6 +330,8 @@ def _merged(tree: dict[str, Any], fragment: dict[str, Any]) -> dict[str, Any]:
     for key, value in fragment.items():
         if isinstance(value, list):
             merged[key] = list(dict.fromkeys([*tree.get(key, ()), *value]))
+        elif isinstance(value, str):
+            merged[key] = value
         else:
             deeper = key == "tests" or (key == "methods" and key in tree)
             merged[key] = _merged(tree[key], value) if deeper else {**tree.get(key, {}), **value}

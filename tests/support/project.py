@@ -22,6 +22,7 @@ import psutil
 import yaml
 
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import hook
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from tests.support import choices
@@ -188,6 +189,7 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
     project = Project(root)
     choices.put(root, choices.shipped())
     project.change(edit)
+    hook.prepare(root, [])
     project.run("git", "init", "--quiet")
     project.run("git", "add", "--all")
     project.run("git", *IDENTITY, "commit", "--quiet", "--message", "clone")

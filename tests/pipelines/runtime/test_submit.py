@@ -355,6 +355,7 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     }
     assert "rejects the token" in project.run("vsr", "jobs", status=1, **no_token)
 
+    (tmp_path / "remote").write_text("where the folder of the remote would be")
     (project.root / "recipes/notes.txt").write_text("not committed")
     process = project.start("vsr", "submit", "--jobs", "2", "degrade", **environment)
     assert process.stdout
@@ -382,7 +383,6 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     while "started" not in said:
         said += following.stdout.readline()
     assert f"{name}: degrade of commit" in said and "(already submitted)" in said.splitlines()[0]
-    (tmp_path / "remote").write_text("where the folder of the remote would be")
     rest, _ = following.communicate(timeout=600)
     assert (
         following.returncode == 1

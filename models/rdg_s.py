@@ -11,7 +11,7 @@ from torch import Tensor
 
 from models.backbones import rdg
 from models.common.registry import Options, register
-from models.common.weights import Published, measured
+from models.common.weights import Published, measured, shipped
 
 WEIGHTS = {
     "rdg_s_rdg": Published(
@@ -22,6 +22,13 @@ WEIGHTS = {
         "sunny2109/RDG, README.md",
         trained_on="rdg/rendered",
         reported=measured(rdg__rendered=(29.37, 0.8421)),
+    ),
+    **shipped(
+        "rdg_s_parallax",
+        "eb8c255d5362a2de31fb63f46f175a59140c25cf9d48c21fb5662ad1c5d1fe30",
+        "path_traced/rendered",
+        "docs/systems.md",
+        options={"variant": "paper", "base": "bicubic"},
     ),
 }
 

@@ -130,7 +130,9 @@ def _overview() -> Iterator[str]:
     }
     by_purpose: dict[str, list[str]] = {}
     for network, purpose in catalogue.PURPOSES.items():
-        first, *others = registry.weights(network)
+        first, *others = (
+            name for name in registry.weights(network) if name not in catalogue.SHIPPED
+        )
         label = f"{network}_… ({len(others) + 1})" if others else first
         by_purpose.setdefault(purpose, []).append(label)
     theirs = {", ".join(labels): purpose for purpose, labels in by_purpose.items()}

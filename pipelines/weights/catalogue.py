@@ -54,6 +54,9 @@ SHIPPED = {
     ),
     "seem_lite": Shipped("clean video with SAM's masks", "shipped", "seem_lite_1"),
     "rdg_lite": Shipped("rendered frames with G-buffers", "shipped", "rdg_lite_1"),
+    "rdg_s_parallax": Shipped(
+        "the same, by RDG's own network", "claims_rdg", "rdg_full_1", exact=True
+    ),
     "sdatc_lite": Shipped("compressed video, with added grain", "shipped", "sdatc_lite_1"),
     "star_lite": Shipped("real-world video, with added grain", "shipped", "star_lite_2"),
 }
@@ -61,9 +64,9 @@ SHIPPED = {
 
 PURPOSES = {
     "basicvsr": "clean video",
-    "basicvsr_plusplus": "clean video",
+    "basicvsr_plusplus": "clean video; the successor of BasicVSR",
     "edvr_l": "clean video, from five or seven frames",
-    "edvr_m": "clean video, from five frames",
+    "edvr_m": "clean video, from five or seven frames",
     "iconvsr": "clean video",
     "rdg_s": "rendered frames with G-buffers",
     "realbasicvsr": "real-world video, with invented detail",

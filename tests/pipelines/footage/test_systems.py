@@ -207,6 +207,14 @@ def test_ada_doubles_the_frame_rate_under_the_same_audio(vsr):
 
 
 @pytest.mark.slow
+def test_rdg_s_beats_bicubic_on_another_renderer(vsr, shared_data):
+    lr, truth = shared_data / "blender/lr", api.read(shared_data / "blender/hr")
+    assert vsr("restore", lr, "large", "--weights", "rdg_s_parallax").code == 0
+    bicubic = api.restore(api.load(method="bicubic"), api.read(lr))
+    assert psnr(api.read("large"), truth) > psnr(bicubic, truth) + 0.5
+
+
+@pytest.mark.slow
 def test_rdg_reads_the_buffers_beside_the_frames(vsr, tmp_path):
     sizes = {"height": 128, "width": 192, "frames": 5, "rendered": Rendered(scale=4)}
     spec = Parallax(kind="parallax", source="", seed=0, clips={"test": 1}, **sizes)

@@ -15,6 +15,7 @@ import vsr
 from pipelines import api
 from tests.support.front_door import VSR, moving
 from tests.support.project import ROOT, install, wheel
+from vsr import _startup
 
 ALL = ("models", "pipelines", "stages")
 
@@ -188,6 +189,8 @@ def test_the_command_runs_beside_the_users_packages(tmp_path):
         ("theirs", "-P -m stages.train", False),
         ("ours", "dvc --cd ../theirs exp run", False),
         ("ours", "script.py", False),
+        ("ours", "dvc version", False),
+        ("ours", "dvc repro", True),
         ("ours/recipes", "-m dvc exp run", True),
         ("ours", "-P -m stages.train", True),
         ("theirs", "dvc --cd=../ours exp run", True),
@@ -200,7 +203,13 @@ def test_the_startup_hook_runs_only_in_our_workspaces(folder, command, runs, tmp
     calls = []
     monkeypatch.chdir(tmp_path / folder)
     monkeypatch.setattr(sys, "orig_argv", ["python", *command.split()])
-    monkeypatch.setattr("vsr._startup.in_workspace", lambda: calls.append(1))
+    monkeypatch.setattr(_startup, "in_workspace", _startup.in_workspace.__wrapped__)
+    for action in (
+        "vsr._startup.prefer_own_packages",
+        "pipelines.runtime.dvc.hook.prepare",
+        "pipelines.runtime.shortcuts.dvc_experiments.install",
+    ):
+        monkeypatch.setattr(action, lambda *_: calls.append(1))
     exec((ROOT / "pipelines/runtime/shortcuts/vsr_dvc.pth").read_text())
     assert bool(calls) == runs
 

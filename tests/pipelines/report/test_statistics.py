@@ -232,6 +232,6 @@ def test_an_experiment_is_trained_with_its_own_seed(
     monkeypatch.setattr(stage, "end", lambda name: None)
     monkeypatch.setattr(stage, "train", lambda *arguments: calls.append(arguments))
     stage.run(Namespace(experiment=name))
-    ((_, _, build, schedule, _, record, _),) = calls
+    ((_, _, build, schedule, _, record, *_),) = calls
     assert schedule.seed == build.args[2].seed == record["params"]["training.seed"] == seed
     assert schedule.iterations == record["params"]["training.iterations"]

@@ -15,7 +15,13 @@ DECLARED = {
     for value in vars(settings).values()
     if isinstance(value, settings.Setting | settings.Limit)
 }
-PUBLIC = DECLARED - {"VSR_PARALLEL_STAGES", "VSR_OWN_CLUSTER", "VSR_FORK_SERVER"}
+PUBLIC = DECLARED - {
+    "VSR_PARALLEL_STAGES",
+    "VSR_OWN_CLUSTER",
+    "VSR_FORK_SERVER",
+    "VSR_REFRESHED",
+    "VSR_TRIAL",
+}
 OF_SCRIPTS = {
     f"VSR_{name}"
     for name in ("AMI", "EFS", "IMAGE", "SECURITY_GROUP", "SLURM_MARGIN", "SUBNET", "VPC")

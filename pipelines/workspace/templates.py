@@ -34,7 +34,7 @@ NO_CELLS: dict[str, Any] = {
 
 _GITIGNORE = (
     "/.venv/\n/.vsr/\n/data/\n/results/\n/report/\n/mlflow.db*\n/mlruns/\n"
-    "__pycache__/\n.*.partial\n"
+    "/.vscode/\n__pycache__/\n.*.partial\n"
 )
 
 

@@ -189,7 +189,7 @@ def test_a_claim_is_checked_and_judged(workspace):
         output = workspace.run("dvc", "repro")
     finally:
         path.write_text(PARAMS)
-    assert stages_run(output) == {"code", "check", "report"}
+    assert stages_run(output) == {"code", "check", "source@own", "report"}
     assert "claim luck: its sides differ in\n  training.seed: [1], instead of [0]" in output
     assert (workspace.root / "report/claims.csv").read_text().endswith(",Mine\n")
 

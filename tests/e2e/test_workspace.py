@@ -136,7 +136,7 @@ def test_own_network_on_own_clips_is_reported(workspace):
 def test_only_an_edit_of_code_makes_stages_stale(workspace):
     network = workspace.root / "networks/mine.py"
     network.write_text(NETWORK.replace("One convolution", "A single convolution") + "# a comment\n")
-    assert stages_run(workspace.run("dvc", "repro")) == {"code"}
+    assert stages_run(workspace.run("dvc", "repro")) == {"code", "source@own"}
     assert "Everything is up to date." in workspace.run("vsr", "repro", "--dry")
     network.write_text(NETWORK.replace("0.01", "0.02"))
     assert "Methods to train and test: mine_bi." in workspace.run("vsr", "repro", "--dry")

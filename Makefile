@@ -88,7 +88,7 @@ test-cluster: $(READY)
 	$(BIN)/pytest -rs -m '$(or $(FORM),not long)' tests/cluster
 
 test-long: $(READY)
-	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --numprocesses 2 --dist loadfile --timeout 3600
+	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --ignore tests/cluster --numprocesses 2 --dist loadfile --timeout 3600
 
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30

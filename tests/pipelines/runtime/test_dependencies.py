@@ -359,6 +359,8 @@ def test_the_networks_of_a_workspace_have_fingerprints(code: Path) -> None:
     assert fingerprints.NETWORKS / "mine.json" in fingerprints.write(code)  # others may run
     with pytest.raises(VSRError, match="part.py is not valid Python"):
         fingerprints.edited([fingerprints.NETWORKS / "mine.json"], code)
+    (code / "networks/part.py").write_text("EDITED = True\n")
+    fingerprints.write(code)
     (code / "networks/part.py").unlink()
     assert fingerprints.edited([fingerprints.NETWORKS / "mine.json"], code) == ["networks/part.py"]
     assert (

@@ -103,6 +103,7 @@ def test_a_changed_frame_is_noticed(project):
     assert not ran(project.run("dvc", "repro"))
 
 
+@pytest.mark.long
 def test_kept_frames_have_the_same_scores(project):
     folder = project.root / "results/bicubic/mine/bi_x4"
     before = results.read(folder).protocols
@@ -112,6 +113,7 @@ def test_kept_frames_have_the_same_scores(project):
     assert Store(project.root / "data/restored/bicubic/mine/bi_x4").names() == ["b"]
 
 
+@pytest.mark.long
 def test_the_same_network_is_timed_once(project):
     edit(
         project,

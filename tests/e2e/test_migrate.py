@@ -164,6 +164,7 @@ def test_later_releases_retrain_nothing_and_resume(release, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("footage", ["here", "elsewhere"])
 def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage, tmp_path):
     root = unpack("ec3646d", tmp_path)

@@ -16,6 +16,7 @@ from tests.support.project import ROOT, clone, smallest
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", sorted(studies.OF_PAPER_SIZE))
 def test_a_trial_keeps_the_stages_and_sizes_of_a_study(name, tmp_path):
     shutil.copytree(ROOT / "recipes", tmp_path / "recipes")

@@ -29,7 +29,7 @@ LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0
 _PROCESSORS = {16: "skylake-avx512", 8: "haswell"}
 """LLVM's names of the oldest processors with that many lanes."""
 
-NEWEST_TORCH = (2, 15)
+NEWEST_TORCH = (2, 16)
 """The last release of PyTorch whose private module `torch._C` the routines may use."""
 
 

@@ -30,7 +30,7 @@ from pipelines.training.restoration import Restoration
 GPUS = {24: "24 GB", 48: "48 GB (L40S)", 80: "80 GB (A100, H100)", 141: "141 GB (H200)"}
 """By their memory in GB."""
 
-SHORT = ("small", "tuned", "fine_tuned", "frozen", "claims")
+SHORT = ("small", "fine_tuned", "frozen", "claims")
 """How the names of the profiles begin that train in minutes on a CPU."""
 
 CHECKED = (
@@ -51,7 +51,7 @@ def published() -> dict[str, dict[str, params.Profile]]:
             if profiles[name].training and not name.startswith(SHORT)
         }
         for method, profiles in params.load().methods.items()
-        if "shipped" not in profiles
+        if "shipped" not in profiles and method != "image"  # its network comes from a file
     }
     return {method: profiles for method, profiles in found.items() if profiles}
 

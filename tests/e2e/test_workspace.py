@@ -10,6 +10,7 @@ import sys
 import tomllib
 import zipfile
 
+import pandas as pd
 import pytest
 
 from pipelines.runtime import job, shortcuts, submit
@@ -191,7 +192,7 @@ def test_a_claim_is_checked_and_judged(workspace):
         path.write_text(PARAMS)
     assert stages_run(output) == {"code", "check", "source@own", "report"}
     assert "claim luck: its sides differ in\n  training.seed: [1], instead of [0]" in output
-    assert (workspace.root / "report/claims.csv").read_text().endswith(",Mine\n")
+    assert pd.read_csv(workspace.root / "report/claims.csv")["note"].tolist() == ["Mine"]
 
 
 def test_a_job_has_the_code_and_the_networks(workspace, tmp_path):

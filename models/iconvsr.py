@@ -180,7 +180,7 @@ class IconVSR(RecurrentNetwork):
             if t in keyframes:
                 state = self.backward_fusion(torch.cat([state, keyframes[t]], dim=1))
             state = self.backward_trunk(concatenate(clip[:, t], state))
-            backward_features.append(state)
+            backward_features.append(self.held(state))
         state = torch.zeros_like(state)
         for t in range(kept.stop):
             if t > 0:
@@ -188,7 +188,9 @@ class IconVSR(RecurrentNetwork):
             if t in keyframes:
                 state = self.forward_fusion(torch.cat([state, keyframes.pop(t)], dim=1))
             # Popping features frees their memory in inference.
-            state = self.forward_trunk(concatenate(clip[:, t], backward_features.pop(), state))
+            state = self.forward_trunk(
+                concatenate(clip[:, t], backward_features.pop().to(clip.device), state)
+            )
             if t in kept:
                 yield state
 

@@ -67,17 +67,18 @@ class BasicVSRFeatures(RecurrentFeatures):
         """Propagate in both directions, and fuse the features of the frames `kept`. `step` computes
         the features of a frame.
         """
+        from_the_end = reversed(range(kept.start, clip.shape[1]))
         backward, forward = run_both(
-            self._propagate(
-                "backward", reversed(range(kept.start, clip.shape[1])), clip, to_next, step
-            ),
+            map(self.held, self._propagate("backward", from_the_end, clip, to_next, step)),
             self._propagate("forward", iter(range(kept.stop)), clip, to_previous, step),
             clip.device,
         )
         for t, features in enumerate(forward):
             if t in kept:
                 # Popping the backward features frees their memory in inference.
-                yield leaky_relu(self.fusion(torch.cat([backward.pop(), features], dim=1)))
+                yield leaky_relu(
+                    self.fusion(torch.cat([backward.pop().to(clip.device), features], dim=1))
+                )
 
     def _propagate(
         self, direction: str, order: Iterator[int], clip: Tensor, flows: Tensor, step: Step

@@ -89,16 +89,18 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
     def features(
         self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range
     ) -> Iterator[Tensor]:
-        spatial = run_in_batches(self.feat_extract, clip.flatten(0, 1)).unflatten(0, clip.shape[:2])
+        spatial = run_in_batches(lambda x: self.held(self.feat_extract(x)), clip.flatten(0, 1))
+        spatial = spatial.unflatten(0, clip.shape[:2])
         # For each frame, its own features and those of the branches so far.
         features = [[frame] for frame in spatial.unbind(dim=1)]
         for branch in BRANCHES[:-1]:
             flows = to_next if branch.startswith("backward") else to_previous
             for t, state in self._propagate(branch, features, flows):
-                features[t].append(state)
+                features[t].append(self.held(state))
         for t, state in self._propagate(BRANCHES[-1], features[: kept.stop], to_previous):
             if t in kept:
-                yield self.reconstruction(torch.cat([*features[t], state], dim=1))
+                earlier = (x.to(clip.device) for x in features[t])
+                yield self.reconstruction(torch.cat([*earlier, state], dim=1))
             # Frees the memory of restored frames in inference.
             features[t].clear()
 
@@ -119,11 +121,12 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
         """
         backward = branch.startswith("backward")
         frames = len(features)
-        zeros = torch.zeros_like(features[0][0])
+        zeros = torch.zeros_like(features[0][0], device=flows.device)
         # The features of the previous frame and of the frame before that, in the order of the
         # branch.
         feature1, feature2 = zeros, zeros
         for step, t in enumerate(reversed(range(frames)) if backward else range(frames)):
+            own = [x.to(flows.device) for x in features[t]]
             state = zeros
             if step > 0:
                 flow1 = flows[:, t] if backward else flows[:, t - 1]
@@ -133,13 +136,13 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
                     next_flow = flows[:, t + 1] if backward else flows[:, t - 2]
                     flow2 = flow1 + flow_warp(next_flow, flow1)
                     warped2 = flow_warp(feature2, flow2)
-                condition = torch.cat([warped1, features[t][0], warped2], dim=1)
+                condition = torch.cat([warped1, own[0], warped2], dim=1)
                 state = self.deform_align[branch](
                     torch.cat([feature1, feature2], dim=1), condition, flow1, flow2
                 )
             if self.damping < 1 and step >= UNDAMPED and not self.training:
                 state = state * self.damping
-            state = state + self.backbone[branch](torch.cat([*features[t], state], dim=1))
+            state = state + self.backbone[branch](torch.cat([*own, state], dim=1))
             yield t, state
             feature1, feature2 = state, feature1
 

@@ -31,13 +31,22 @@ class RecurrentFeatures(nn.Module):
     3).
 
     A subclass sets `channels`, the width of its features, calls `add_flow` in `__init__` and
-    defines `features`.
+    defines `features`. It passes features that wait for a later step through `held`.
+
+    Attributes:
+        offloads: whether waiting features are held in host memory, which is slower and gives the
+            same frames.
     """
 
     name: str
     priors: tuple[str, ...]
     on_frame: Callable[[int], None] | None
     channels: int
+    offloads = False
+
+    def held(self, features: Tensor) -> Tensor:
+        """The features, moved to host memory if the network `offloads`. Their user moves them back."""
+        return features.cpu() if self.offloads else features
 
     def add_flow(self, flow: str) -> None:
         """Set the source of the optical flow: "own" creates a SPyNet, "dis" a `DenseInverseSearch`,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,6 +14,8 @@ from pipelines.params import Adaptation, Passes
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:  # importing torch takes seconds
+    import numpy as np
+
     from models import Network
 
 
@@ -66,9 +69,9 @@ class Restore:
 
         This is the protocol of `store_builder.build`.
         """
-        from pipelines.priors import kinds
+        from pipelines.restoring.offloading import with_offloading
         from pipelines.restoring.pass_progress import reported
-        from pipelines.restoring.restore import can_mirror, restore
+        from pipelines.restoring.restore import can_mirror
 
         for store in (self._lr, *self._priors.values()):
             if clip not in store.clips:
@@ -76,19 +79,7 @@ class Restore:
         source = self._lr.clips[clip].attributes
         try:
             network = self._network_for(clip)
-            frames = restore(
-                network,
-                self._lr.frames(clip),
-                window=self._passes.window,
-                overlap=self._passes.overlap,
-                mirrored=self._passes.mirrored,
-                device=self._device,
-                priors={
-                    name: kinds.clip_planes(kinds.get(name), store, clip)
-                    for name, store in self._priors.items()
-                },
-                size=self._size(clip) if self._network.any_scale else None,
-            )
+            frames = with_offloading(network, self._device, partial(self._frames, network, clip))
             frames = reported(network, frames, self._passes.mirrored and can_mirror(network))
             first = next(frames)
             yield from batches({"rgb": frame} for frame in chain([first], frames))
@@ -102,6 +93,26 @@ class Restore:
             first.shape[0],
             first.shape[1],
             source.source,
+        )
+
+    def _frames(self, network: Network, clip: str, begin: int) -> Iterator[np.ndarray]:
+        """Restore a clip from the frame with the index `begin` on."""
+        from pipelines.priors import kinds
+        from pipelines.restoring.restore import restore
+
+        return restore(
+            network,
+            self._lr.frames(clip),
+            window=self._passes.window,
+            overlap=self._passes.overlap,
+            mirrored=self._passes.mirrored,
+            device=self._device,
+            priors={
+                name: kinds.clip_planes(kinds.get(name), store, clip)
+                for name, store in self._priors.items()
+            },
+            size=self._size(clip) if self._network.any_scale else None,
+            begin=begin,
         )
 
     def _network_for(self, clip: str) -> Network:

@@ -17,6 +17,7 @@ import pytest
 import models
 from models.common.registry import network_class
 from pipelines import params
+from pipelines.support.errors import VSRError
 from tests.support.devices.sync_budgets import FRAME_SYNCS, STEP_SYNCS
 from tests.support.networks.tiny_networks import TINY, case, each
 from tests.support.processes import context
@@ -217,3 +218,14 @@ def test_a_planted_mistake_is_refused(call: Call, mistake: str, message: str) ->
 
 def test_a_planted_sync_is_counted(call: Call) -> None:
     assert call("plant", "item") == call("plant", "mask") == call("plant", "none") + 2
+
+
+@pytest.mark.parametrize("name", ["basicvsr", "iconvsr", "basicvsr_plusplus_dcgu"])
+def test_features_that_do_not_fit_the_device_are_held_by_the_host(call: Call, name: str) -> None:
+    same, said = call("restore_in_little_memory", name, 6)
+    assert same and "held in host memory" in said
+
+
+def test_a_clip_that_does_not_fit_even_so_is_refused(call: Call) -> None:
+    with pytest.raises(VSRError, match="even with their features in host memory, 14 frames"):
+        call("restore_in_little_memory", "basicvsr", 0)

@@ -20,7 +20,7 @@ from pipelines.runtime.trial import ledger
 from pipelines.support.atomic import atomic_folder
 
 CLIPS = 2
-"""The clips of each split, and of each kind of motion that protocols tell apart."""
+"""The clips of each split, and of each kind of motion that protocols tell apart; a longer one is added."""
 
 INGESTED = "ingested"
 """The `source` in a trial of a corpus whose footage is elsewhere, but whose clips are here."""
@@ -87,6 +87,8 @@ def _chosen(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -
     for name, row in rows.items():
         groups[row.split, row.motion or listed.get(name)].append(name)
     chosen = {name for group in groups.values() for name in evenly_spaced(group, CLIPS)}
+    for group in groups.values():  # the longest clip needs the most memory
+        chosen.add(max(group, key=lambda name: (rows[name].frames, name in chosen)))
     whole: Counter[str] = Counter()
     taken: Counter[str] = Counter()
     for name, row in rows.items():

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import io
 import os
+import weakref
 from collections.abc import Callable, Iterable
+from contextlib import redirect_stderr
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -21,6 +23,7 @@ from models import Network, spynet
 from pipelines import params, weights
 from pipelines.metrics import perceptual
 from pipelines.priors import flows, kinds, masks
+from pipelines.restoring.offloading import with_offloading
 from pipelines.restoring.restore import restore
 from pipelines.training import loop, losses
 from pipelines.training.autoencoder import autoencoding_task
@@ -454,3 +457,28 @@ def plant(mistake: str) -> int:
     syncs.clear()
     loop.fit(task, schedule(iterations=1), device=DEVICE)
     return len(syncs)
+
+
+def restore_in_little_memory(name: str, room: int) -> tuple[bool, str]:
+    """Restore a clip on a device that holds only `room` outputs of the propagation at once.
+
+    Returns whether the frames are those of a device without that limit, and what was said.
+    """
+    network = _create(name)
+    clip = np.random.default_rng(0).integers(0, 256, (14, SIDE, SIDE, 3), np.uint8)
+    live = weakref.WeakValueDictionary()
+    held = network.held
+
+    def counted(features: Tensor) -> Tensor:
+        live[id(features)] = features
+        if len(live) > room:
+            raise torch.OutOfMemoryError
+        return held(features)
+
+    def frames_from(begin: int):
+        return restore(network, clip, window=14, overlap=0, device=DEVICE, begin=begin)
+
+    expected = list(frames_from(0))
+    with patch.object(network, "held", counted), redirect_stderr(io.StringIO()) as said:
+        frames = list(with_offloading(network, str(DEVICE), frames_from))
+    return np.array_equal(frames, expected), said.getvalue()

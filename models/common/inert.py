@@ -15,6 +15,8 @@ from typing import IO, Any
 import torch
 from torch import Tensor
 
+from models.native import private_torch
+
 
 class _Sealed(type):
     """A class whose attributes a file cannot set."""
@@ -63,9 +65,12 @@ def _data(tensor: Tensor, *ignored: object) -> Tensor:
 
 
 def _tensor(
-    storage: object, offset: int, size: tuple[int, ...], stride: tuple[int, ...], *ignored: object
+    storage: Any, offset: int, size: tuple[int, ...], stride: tuple[int, ...], *ignored: object
 ) -> Tensor:
-    return torch._utils._rebuild_tensor(storage, offset, size, stride)
+    if private_torch.KNOWN:  # the public way warns that typed storages are deprecated
+        return torch._utils._rebuild_tensor(storage, offset, size, stride)
+    empty = torch.empty(0, dtype=storage.dtype, device=storage.device)
+    return empty.set_(storage.untyped(), offset, size, stride)
 
 
 _MAKERS: Mapping[str, Callable[..., object]] = {

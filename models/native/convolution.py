@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from models.common.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
-from models.native import channelwise, moving, pointwise
+from models.native import channelwise, moving, pointwise, private_torch
 from models.native.blocks import fused_version
 from models.native.gradients import Convolution, ResidualBlock
 from models.native.routine import channels_last, inferring, supported
@@ -55,7 +55,8 @@ def has_hooks(layer: nn.Module) -> bool:
     weights and profilers work by hooks.
     """
     return bool(
-        layer._forward_pre_hooks
+        not private_torch.KNOWN
+        or layer._forward_pre_hooks
         or layer._forward_hooks
         or layer._backward_pre_hooks
         or layer._backward_hooks

@@ -17,7 +17,7 @@ import torch
 from llvmlite import ir
 from torch import Tensor, nn
 
-from models.native import compiler
+from models.native import compiler, private_torch
 from models.native.code import BARRIER, COUNTERS, FLOAT, INTEGER, POINTER, Array, Code, Value
 from models.native.recycling import recycled
 
@@ -29,15 +29,11 @@ LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0
 _PROCESSORS = {16: "skylake-avx512", 8: "haswell"}
 """LLVM's names of the oldest processors with that many lanes."""
 
-NEWEST_TORCH = (2, 16)
-"""The last release of PyTorch whose private module `torch._C` the routines may use."""
-
 
 def _knows_torch() -> bool:
     """Whether `torch._C` has what the routines need. If not, it warns that they are off."""
-    release = tuple(map(int, torch.__version__.split(".")[:2]))
     needed = "__file__", "_len_torch_dispatch_stack", "_are_functorch_transforms_active"
-    known = release <= NEWEST_TORCH and all(hasattr(torch._C, name) for name in needed)
+    known = private_torch.KNOWN and all(hasattr(torch._C, name) for name in needed)
     if not known:
         warnings.warn(
             f"the native CPU kernels are off under PyTorch {torch.__version__}: networks use its "

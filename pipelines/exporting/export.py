@@ -12,16 +12,17 @@ import os
 import time
 import warnings
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 import torch
-import torch.fx.experimental._config
 from torch import Tensor
 
 from models import Network
 from models.backbones.online import OnlineNetwork
+from models.native import private_torch
 from pipelines.exporting import engines
 from pipelines.exporting.calls import Call, Size, call, random_clip, rendered_clip
 from pipelines.support.errors import VSRError
@@ -245,9 +246,13 @@ def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.Expor
     )
     for argument in arguments:
         shapes[argument] = dict.fromkeys((2, 3), torch.export.Dim.DYNAMIC)
-    # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken to be 1
-    # always.
-    with torch.fx.experimental._config.patch(backed_size_oblivious=True):  # type: ignore[attr-defined]
+    with ExitStack() as settings:
+        if private_torch.KNOWN:
+            from torch.fx.experimental import _config
+
+            # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken
+            # to be 1 always.
+            settings.enter_context(_config.patch(backed_size_oblivious=True))  # type: ignore[attr-defined]
         return torch.export.export(
             call.module,
             arguments,

@@ -69,9 +69,9 @@ class Restore:
 
         This is the protocol of `store_builder.build`.
         """
-        from pipelines.restoring.offloading import with_offloading
         from pipelines.restoring.pass_progress import reported
         from pipelines.restoring.restore import can_mirror
+        from pipelines.restoring.runners import with_offloading
 
         for store in (self._lr, *self._priors.values()):
             if clip not in store.clips:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from torch import nn
 
 from models.backbones.any_scale import Head
+from models.native import private_torch
 from pipelines.support.errors import VSRError
 
 RECOMPILE_LIMIT = 64
@@ -23,7 +24,7 @@ def compile_parts(network: nn.Module) -> None:
     `compiler_errors`.
     """
     for module in _parts(network):
-        if module._compiled_call_impl is None:
+        if not private_torch.KNOWN or module._compiled_call_impl is None:
             # All frames have the same size, and code for fixed shapes is faster.
             module.compile(dynamic=False, recompile_limit=RECOMPILE_LIMIT)
 
@@ -53,7 +54,7 @@ def compiler_errors() -> Iterator[None]:
 def _is_compiler_error(error: Exception) -> bool:
     # Importing this module takes longer than importing PyTorch; compiling has already loaded it.
     compiler = sys.modules.get("torch._dynamo.exc")
-    return compiler is not None and isinstance(error, compiler.TorchDynamoException)
+    return isinstance(error, getattr(compiler, "TorchDynamoException", ()))
 
 
 def _parts(module: nn.Module) -> Iterator[nn.Module]:

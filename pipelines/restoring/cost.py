@@ -20,6 +20,7 @@ from models.common import foreign
 from models.common.deform import ModulatedDeformConv
 from models.common.registry import is_foreign
 from models.common.repeats import abridged
+from models.native import private_torch
 from pipelines import networks
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
@@ -207,7 +208,7 @@ class _KnownShapes(TorchDispatchMode):
         self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
     ) -> Any:
         kwargs = kwargs or {}
-        if operation.is_view or operation._schema.is_mutable:
+        if not private_torch.KNOWN or operation.is_view or operation._schema.is_mutable:
             return operation(*args, **kwargs)
         key = operation, _without_data([args, *kwargs.items()])
         if key in self._results:

@@ -6,10 +6,15 @@ Meta tensors have shapes and no values. A layout is a shape, strides and a dtype
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
+from typing import TYPE_CHECKING
 
 import torch
 from torch import Tensor
-from torch._ops import OpOverload
+
+from models.native import private_torch
+
+if TYPE_CHECKING:
+    from torch._ops import OpOverload
 
 _Layout = tuple[tuple[int, ...], tuple[int, ...], torch.dtype]
 _known: dict[Hashable, list[_Layout | int | None]] = {}
@@ -24,7 +29,7 @@ def result_of(
     operator: OpOverload, args: tuple[object, ...], kwargs: Mapping[str, object]
 ) -> object:
     """Call an operator; on meta tensors, rebuild the result from cached layouts if possible."""
-    if operator.is_view or not (args and _is_meta(args[0])):
+    if not private_torch.KNOWN or operator.is_view or not (args and _is_meta(args[0])):
         return operator(*args, **kwargs)
     key = operator, _key(args), _key(list(kwargs.items()))
     if key in _known:

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import math
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate, count
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import torch
 from torch import Tensor
-from torch._ops import OpOverload
 from torch.nn import functional as F
 from torch.overrides import TorchFunctionMode
-from torch.utils import _pytree as trees
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.flop_counter import flop_registry
 
@@ -22,6 +20,9 @@ from models.common.repeats import abridged
 from pipelines.priors import kinds
 from pipelines.restoring.layouts import result_of
 from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from torch._ops import OpOverload
 
 
 class Work(NamedTuple):
@@ -52,6 +53,15 @@ def work(network: Network, frames: int, height: int, width: int) -> Work:
     except ValueError as error:
         raise VSRError(str(error)) from error
     return Work(tally.operations, tally.highest)
+
+
+def _tensors(value: object) -> Iterator[Tensor]:
+    """The tensors among the arguments or results of an operator."""
+    if isinstance(value, Tensor):
+        yield value
+    elif isinstance(value, list | tuple):
+        for part in value:
+            yield from _tensors(part)
 
 
 class Allocations(TorchDispatchMode):
@@ -104,8 +114,8 @@ class Allocations(TorchDispatchMode):
                     args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="cpu"
                 )
         result = result_of(operator, args, kwargs)
-        for tensor in trees.tree_leaves(result):
-            if isinstance(tensor, Tensor) and tensor.is_meta:
+        for tensor in _tensors(result):
+            if tensor.is_meta:
                 self._note(tensor.untyped_storage())
         return result
 
@@ -143,14 +153,11 @@ class _Tally(Allocations):
             self.add(formula(*args, **(kwargs or {}), out_val=result) // 2)
         # Tensors created from no input do not count: they include the weights of modules that are
         # rebuilt on every use.
-        inputs = [leaf for leaf in trees.tree_leaves(args) if isinstance(leaf, Tensor)]
+        inputs = list(_tensors(args))
         if inputs:
             input_storages = {id(tensor.untyped_storage()) for tensor in inputs}
-            for tensor in trees.tree_leaves(result):
-                if (
-                    isinstance(tensor, Tensor)
-                    and id(storage := tensor.untyped_storage()) not in input_storages
-                ):
+            for tensor in _tensors(result):
+                if id(storage := tensor.untyped_storage()) not in input_storages:
                     self._note(storage)
         return result
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -18,6 +19,7 @@ from torch import Tensor
 from models import Network
 from models.backbones.chunked import ChunkedNetwork
 from models.backbones.online import OnlineNetwork, State
+from models.backbones.recurrent import RecurrentFeatures
 from models.backbones.shared_flow import SharedFlow
 from models.common import foreign
 from models.common.registry import is_foreign, takes_shortcuts
@@ -286,3 +288,44 @@ def prepared(
     runner_type = Runner if tiled else runner(network)
     network = accelerate(network.eval().to(device), speed)
     return runner_type(network, torch.device(device), speed, mirrored and can_mirror(network))
+
+
+def with_offloading(
+    network: Network, device: str, frames_from: Callable[[int], Iterator[np.ndarray]]
+) -> Iterator[np.ndarray]:
+    """Yield a clip's restored frames; if the GPU runs out of memory, go on with offloaded features.
+
+    Unlike shorter passes or tiles, this changes no frame, so scores do not depend on the GPU.
+
+    Args:
+        network, device: what `frames_from` runs, and where.
+        frames_from: restores the clip from the frame with the given index on.
+
+    Raises:
+        TooLarge: the clip does not fit even so, or the network is not recurrent.
+    """
+    parts = [part for part in network.modules() if isinstance(part, RecurrentFeatures)]
+    done = 0
+    try:
+        for frame in frames_from(0):
+            yield frame
+            done += 1
+        return
+    except TooLarge:
+        if device == "cpu" or not parts:
+            raise
+    # Outside the handler, whose traceback holds the tensors of the first attempt.
+    print(
+        "note: a clip does not fit the GPU, so its features are held in host memory.",
+        file=sys.stderr,
+        flush=True,
+    )
+    for part in parts:
+        part.offloads = True
+    try:
+        yield from frames_from(done)
+    except TooLarge as error:
+        raise TooLarge(f"even with their features in host memory, {error}") from error
+    finally:
+        for part in parts:
+            part.offloads = False

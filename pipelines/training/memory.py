@@ -21,6 +21,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from models import Network
+from models.native import private_torch
 from pipelines import networks, params
 from pipelines.degradations.draw import scale_of
 from pipelines.params import Training
@@ -154,7 +155,7 @@ def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
             and x.stride(-1) == 1
             for x in parts
         )
-        if not (query.is_meta and fused and attn_mask is None):
+        if not (private_torch.KNOWN and query.is_meta and fused and attn_mask is None):
             return plain(*parts, attn_mask, *rest, **options)
         return torch.ops.aten._scaled_dot_product_efficient_attention(*parts, None, True)[0]
 

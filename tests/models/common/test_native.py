@@ -21,7 +21,7 @@ from torch import Tensor, nn
 from torch.utils.flop_counter import FlopCounterMode
 
 import models
-from models.common import pooling
+from models.common import inert, pooling
 from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.common.deform import by_gather, by_operator
 from models.common.threads import limit_threads
@@ -34,6 +34,7 @@ from models.native import (
     moving,
     phases,
     pointwise,
+    private_torch,
     recycling,
     routine,
     sampling,
@@ -43,6 +44,8 @@ from models.native import (
 from models.native.convolution import use_native
 from models.native.fused import fused, gated
 from models.native.routine import LANES, supported
+from pipelines.restoring.cost import cost
+from pipelines.restoring.meta_counters import work
 
 pytestmark = pytest.mark.skipif(not supported(), reason="needs a processor with AVX2")
 
@@ -571,8 +574,19 @@ def test_a_processor_without_vectors_uses_pytorch() -> None:
 
 def test_an_unknown_pytorch_switches_the_routines_off(monkeypatch):
     assert routine._knows_torch()
-    monkeypatch.setattr(torch, "__version__", "2.99.0+cpu")
-    with pytest.warns(UserWarning, match="off under PyTorch 2.99"):
+    monkeypatch.setattr(private_torch, "KNOWN", False)
+    with pytest.warns(UserWarning, match="off under PyTorch"):
         monkeypatch.setattr(routine, "_AVAILABLE", routine._knows_torch())
     monkeypatch.delattr(torch._C, "_len_torch_dispatch_stack")
     assert not routine.supported(torch.ones(1))
+
+
+@pytest.mark.filterwarnings("ignore:TypedStorage")
+def test_an_unknown_pytorch_loads_and_counts_the_same(monkeypatch, tmp_path):
+    network = models.create("basicvsr", channels=4, blocks=1, flow="given")
+    counted = cost(network, 8, 8, 2), work(copy.deepcopy(network).to("meta"), 2, 8, 8)
+    view = torch.arange(12.0).view(3, 4)[1:].T
+    torch.save(view, tmp_path / "view.pth")
+    monkeypatch.setattr(private_torch, "KNOWN", False)
+    assert torch.load(tmp_path / "view.pth", pickle_module=inert, weights_only=False).equal(view)
+    assert (cost(network, 8, 8, 2), work(network.to("meta"), 2, 8, 8)) == counted

@@ -23,8 +23,8 @@ from models import Network, spynet
 from pipelines import params, weights
 from pipelines.metrics import perceptual
 from pipelines.priors import flows, kinds, masks
-from pipelines.restoring.offloading import with_offloading
 from pipelines.restoring.restore import restore
+from pipelines.restoring.runners import with_offloading
 from pipelines.training import loop, losses
 from pipelines.training.autoencoder import autoencoding_task
 from pipelines.training.batches.crops import Batch, to_device

@@ -19,7 +19,7 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
       periods: [&full {iterations: 150000, weight: 1}, *full, *full, *full]
       optimiser: &adam {kind: adam, betas: [0.9, 0.99], decay: 0}
       losses: [{kind: charbonnier, weight: 1, reduction: sum}]
-      precision: float32
+      precision: torch_default
       mirror: false
       recompute: false
       clip_gradients: null
@@ -103,7 +103,7 @@ basicvsr:                       # CVPR 2021
       groups: [{prefix: spynet., rate: 0.125, frozen: 5000}]
       optimiser: *adam
       losses: *charbonnier
-      precision: float32
+      precision: torch_default
       mirror: false
       recompute: false
       clip_gradients: null
@@ -124,6 +124,7 @@ basicvsr:                       # CVPR 2021
   fine_tuned:                   # adapts pretrained weights to a degradation, in under half an hour on one core
     training: &fine_tuned
       <<: *basicvsr
+      precision: float32
       iterations: 200
       batch: 1
       crop: 40
@@ -480,7 +481,7 @@ safmn:                          # ICCV 2023; restores single frames, so it train
       final_rate: 1.0e-5
       optimiser: *adam
       losses: [{kind: l1, weight: 1}, {kind: fft, weight: 0.05}]
-      precision: float32
+      precision: torch_default
       mirror: false
       recompute: false
       clip_gradients: null
@@ -515,7 +516,7 @@ safmn:                          # ICCV 2023; restores single frames, so it train
         - {kind: charbonnier, weight: 1, reduction: mean}
         - {kind: fft, weight: 0.05}
         - {kind: frame_difference, weight: 1, squared: true}
-      precision: float32
+      precision: torch_default
       mirror: false
       recompute: false
       upright: true

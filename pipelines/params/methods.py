@@ -24,9 +24,10 @@ class Schedule(Learning):
     """The length, batches, precision and seed of a training run, with its optimiser settings.
 
     `crop` is the side length of an LR patch in pixels, `clip_length` its number of frames, and
-    `batch` the number of patches per step over all workers. The papers use the `precision`
-    `float32`. `tf32` rounds the inputs of convolutions and matrix products on a GPU that has it;
-    the others use autocast in the forward pass, `float16` with loss scaling.
+    `batch` the number of patches per step over all workers. The `precision` `torch_default` is that of
+    BasicSR and mmagic: float32, except that convolutions round their inputs to TF32 on a GPU that
+    has it. `tf32` needs such a GPU, and rounds those of matrix products too. `bfloat16` and
+    `float16` use autocast in the forward pass, the latter with loss scaling.
     """
 
     iterations: PositiveInt

@@ -8,7 +8,7 @@ from pydantic import Field, PositiveFloat, PositiveInt, model_validator
 
 from pipelines.params.base import Name, Strict, optional
 
-Precision = Literal["float32", "tf32", "bfloat16", "float16"]
+Precision = Literal["float32", "torch_default", "tf32", "bfloat16", "float16"]
 
 
 class Optimiser(Strict):

@@ -16,7 +16,7 @@ Methods = Mapping[str, Container[str]]
 
 
 PRECISION = "float32"
-"""The precision that papers train in."""
+"""The precision that papers train in; on newer GPUs, their code gets `torch_default`."""
 
 
 UNPRINTED = {
@@ -162,7 +162,7 @@ def _of_the_training(cell: Cell) -> list[str]:
     any_rate = cell.network == "sdatc" and cell.degradation.startswith("crf")
     if degraded != ("bitrate_x4" if any_rate else cell.degradation) and not any_scale:
         reasons.append(f"trained under {degraded}")
-    if cell.training_precision not in (None, PRECISION):
+    if cell.training_precision not in (None, PRECISION, "torch_default"):
         reasons.append(f"trained in {cell.training_precision}, not in {PRECISION}")
     return reasons + [
         f"its {part} was initialised at random, not with pretrained weights" for part in cell.random

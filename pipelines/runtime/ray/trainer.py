@@ -258,8 +258,7 @@ def _work(loop_config: dict[str, object]) -> None:
     context = ray.train.get_context()
     rank, world = context.get_world_rank(), context.get_world_size()
     schedule = config["schedule"]
-    # Under autocast, convolutions that stay in float32 may round to TF32, which has a mantissa of
-    # ten bits.
+    # In all other precisions, float32 convolutions may round to TF32, with a mantissa of ten bits.
     torch.backends.cudnn.allow_tf32 = schedule.precision != "float32"
     # cuDNN times its algorithms for every new shape, so this pays only if crops keep their size.
     torch.backends.cudnn.benchmark = not (isinstance(schedule, Training) and schedule.scales)

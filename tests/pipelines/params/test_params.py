@@ -116,15 +116,8 @@ def test_published_recipes_are_in_single_precision() -> None:
             ours = "lite" in method or profile == "small_muon" or profile.startswith("claims")
             if entry.training is not None and method != "star" and not ours:
                 adam = entry.training.optimiser
-                assert (entry.training.precision, adam.kind, adam.betas, adam.decay) == (
-                    "float32",
-                    "adam",
-                    (0.9, 0.99),
-                    0,
-                ), (
-                    method,
-                    profile,
-                )
+                assert entry.training.precision in ("float32", "torch_default")
+                assert (adam.kind, adam.betas, adam.decay) == ("adam", (0.9, 0.99), 0), method
 
 
 def test_a_control_learns_at_the_rates_of_what_seem_is_added_to() -> None:

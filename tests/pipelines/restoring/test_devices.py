@@ -92,7 +92,7 @@ def test_tf32_needs_ampere(monkeypatch: pytest.MonkeyPatch) -> None:
         loop.fit(Gan(Path()), schedule(precision="tf32"))
 
 
-@pytest.mark.parametrize("precision", ["float32", "tf32"])
+@pytest.mark.parametrize("precision", ["float32", "torch_default", "tf32"])
 def test_tf32_is_on_only_while_it_is_the_precision(
     precision: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -108,7 +108,10 @@ def test_tf32_is_on_only_while_it_is_the_precision(
         schedule(precision=precision, iterations=1),
         on_validate=lambda *_: seen.append(uses_tf32()),
     )
-    assert seen == [(precision == "tf32",) * 2] * 4 and uses_tf32() == (True, False)
+    assert seen == [(precision != "float32", precision == "tf32")] * 4 and uses_tf32() == (
+        True,
+        False,
+    )
 
 
 def test_the_log_has_samples_waiting_and_memory() -> None:

@@ -3,13 +3,14 @@
 # make test      style, types and the quick tests, in five minutes
 # make test-slow the other tests, and a job on a local cluster
 # make test-cluster a job on separate hosts, as root; FORM=long adds real footage and outages
+# make test-papers the studies of paper size as trials, on miniatures of their data; it takes hours
 # make test-long the long forms of tests
 # make chaos     a small run repeated under random kills, for half an hour or fifty of them
 # make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
 # make ui        MLflow on http://127.0.0.1:5000
-.PHONY: setup benchmark demo demo-all test types tests test-slow test-cluster test-long chaos docs bench ui clean
+.PHONY: setup benchmark demo demo-all test types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -87,8 +88,11 @@ test-cluster: $(READY)
 		micromamba create --quiet --yes --prefix "$(CURDIR)/.venv/lab" --channel conda-forge seaweedfs; fi
 	$(BIN)/pytest -rs -m '$(or $(FORM),not long)' tests/cluster
 
+test-papers: $(READY)
+	$(BIN)/pytest -m long tests/papers
+
 test-long: $(READY)
-	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --ignore tests/cluster --numprocesses 2 --dist loadfile --timeout 3600
+	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --ignore tests/cluster --ignore tests/papers --numprocesses 2 --dist loadfile --timeout 3600
 
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30

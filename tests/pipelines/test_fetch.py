@@ -4,9 +4,7 @@ import hashlib
 import http.server
 import io
 import shutil
-import tarfile
 import threading
-import zipfile
 from dataclasses import replace
 from urllib.parse import parse_qs, urlsplit
 
@@ -22,6 +20,7 @@ from pipelines.datasets.registry import DATASETS, Archive
 from pipelines.runtime.dvc import data_checks
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
+from tests.papers.archives import tarred, zipped
 from tests.support.front_door import tree
 from tests.support.project import recall_analyses
 
@@ -44,26 +43,6 @@ def frames(pattern, clips):
         for clip, shape in clips.items()
         for index in range(shape[0])
     }
-
-
-def tarred(files):
-    file = io.BytesIO()
-    with tarfile.open(fileobj=file, mode="w:gz") as archive:
-        for name, content in files.items():
-            member = tarfile.TarInfo(name)
-            if isinstance(content, str):
-                member.type, member.linkname, content = tarfile.SYMTYPE, content, b""
-            member.size = len(content)
-            archive.addfile(member, io.BytesIO(content))
-    return file.getvalue()
-
-
-def zipped(files):
-    file = io.BytesIO()
-    with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
-        for name, content in files.items():
-            archive.writestr(name, content)
-    return file.getvalue()
 
 
 SHAPES = {

@@ -1,0 +1,114 @@
+"""Each study of paper size reaches its report as a trial, from `vsr init` and `vsr fetch` on.
+
+Its stages, protocols, metrics and losses are the real ones, and so are its networks except SAM and
+the diffusion models. Data sets are miniatures, weights are random, and a training takes three steps
+on one small sample each.
+"""
+
+import os
+import subprocess
+
+import pytest
+import torch
+
+from models.diffusion.star import star_release
+from pipelines.datasets.registry import DATASETS
+from pipelines.support import digests
+from pipelines.workspace import studies
+from tests.papers import archives
+from tests.papers.publishers import Publishers
+from tests.support import choices
+from tests.support.networks import tiny_pipelines, tiny_star
+from tests.support.project import Project
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(3 * 3600)]
+
+OF_METRICS = {
+    "sdatc": ["alexnet", "vgg16", "inception_v3_fid", "niqe"],
+    "star": ["alexnet", "raft_large"],
+}
+SIZES = {"sdatc": (96, 192), "ada_vsr": (128, 128), "dcgu": (96, 96)}
+"""NIQE needs two blocks, Ada-VSR downscales twice, and DCGU by 12. The others take 64×64."""
+
+
+def shrink_batches(tree):
+    for method, profiles in tree["methods"].items():
+        for profile in profiles.values():
+            if training := profile.get("training"):
+                frames = training["clip_length"]
+                shorter = frames if "edvr" in method or frames < 5 else 3
+                profile["training"] = training | {"batch": 1, "crop": 16, "clip_length": shorter}
+
+
+def with_tiny_sdatc(tree, publishers, root):
+    tiny_pipelines.save_stable_diffusion(folder := root.with_name("sd"))
+    publishers.publish_pipeline(tree["starts"]["stable_diffusion"]["weights"], folder)
+    publishers.publish_weights("vgg19")
+    for profile in tree["methods"]["sdatc"].values():
+        profile["options"] = profile["options"] | tiny_pipelines.SDATC_OPTIONS
+
+
+def with_tiny_star(tree, publishers, root):
+    tiny_star.save_parts(folder := root.with_name("svd"))
+    for source in star_release.SOURCES.values():
+        publishers.publish_pipeline(source.location, folder)
+    publishers.rewrite("models/diffusion/star/star_release.py", "self.part in CONFIGS", "False")
+    for profile in tree["methods"]["star"].values():
+        profile["options"] = profile["options"] | tiny_star.OPTIONS
+        profile["training"]["precision"] = "float32"  # a CPU emulates float16, for hours
+    start, state = tree["starts"]["venhancer"], dict(tiny_star.lively().state_dict())
+    start["options"] = tiny_star.OPTIONS
+    venhancer = {key: value for key, value in state.items() if not star_release.is_gate(key)}
+    venhancer["VideoControlNet.scale_cond.0.weight"] = torch.zeros(1)
+    (root / "weights").mkdir()
+    for entry in start, tree["baselines"]["star_light"], tree["baselines"]["star_heavy"]:
+        torch.save({"state_dict": venhancer} if entry is start else state, root / entry["weights"])
+        entry["sha256"] = digests.sha256(root / entry["weights"])
+
+
+@pytest.fixture
+def publishers(study, tmp_path):
+    with Publishers(tmp_path, SIZES.get(study, (64, 64))) as server:
+        server.rewrite("pipelines/runtime/trial/scratch.py", r"STEPS = \d+", "STEPS = 3")
+        yield server
+        server.shutdown()
+
+
+@pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE))
+def test_a_trial_reaches_the_report(study, publishers, tmp_path):
+    root, log = tmp_path / "study", tmp_path / "log"
+    environment = Project(root).environment | {"XDG_CACHE_HOME": str(tmp_path / "cache")}
+    environment["PATH"] = f"{publishers.python.parent}{os.pathsep}{environment['PATH']}"
+    for name in "PYTHONPATH", "HF_ENDPOINT":
+        environment.pop(name, None)
+
+    def vsr(*words, cwd=root):
+        with log.open("w") as out:
+            ended = subprocess.run(
+                ["vsr", *words], cwd=cwd, env=environment, stdout=out, stderr=out
+            )
+        assert not ended.returncode, log.read_text()
+        return log.read_text()
+
+    assert "--trial" in vsr("init", root.name, "--study", study, cwd=tmp_path)
+    tree = choices.shipped(root)
+    shrink_batches(tree)
+    if study == "rdg":
+        archives.unpack_rdg(tmp_path / "RDG", publishers.size)
+    elif substitute := {"sdatc": with_tiny_sdatc, "star": with_tiny_star}.get(study):
+        substitute(tree, publishers, root)
+    choices.put(root, tree)
+    entries = [entry for key in ("baselines", "starts", "priors") for entry in tree[key].values()]
+    named = {entry["weights"] for entry in entries if "/" not in entry.get("weights", "/")}
+    for name in named.union(OF_METRICS.get(study, ())):
+        publishers.publish_weights(name)
+    for name, dataset in DATASETS.items():
+        if dataset.source in (corpus["source"] for corpus in tree["corpora"].values()):
+            publishers.publish_dataset(dataset)
+            vsr("fetch", name)
+    for name in OF_METRICS.get(study, ()):
+        vsr("weights", name)
+
+    said = vsr("repro", "--trial")
+    assert "[report] done" in said and "The trial passed" in said
+    assert "not applicable" not in said

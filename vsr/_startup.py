@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from contextlib import suppress
 from functools import cache
 from itertools import pairwise
 from pathlib import Path
@@ -44,12 +45,22 @@ def in_workspace() -> None:
         from pipelines.runtime.dvc import hook
 
         hook.prepare(root, words)
+        if "repro" in words and not any(map(_shadows, sys.path)):  # a fork would keep that folder
+            _fork_stages()
     except KeyboardInterrupt:  # Python would call it a fatal error of its start
         os._exit(130)
     if {"exp", "experiments"}.intersection(words):
         from pipelines.runtime.shortcuts import dvc_experiments
 
         dvc_experiments.install()
+
+
+def _fork_stages() -> None:
+    from pipelines.runtime.shortcuts import fork_server
+    from pipelines.support.errors import VSRError
+
+    with suppress(VSRError):  # the stages report a wrong setting
+        fork_server.fork_stages()
 
 
 def _workspace(words: list[str]) -> Path | None:

@@ -28,7 +28,7 @@ import threading
 import warnings
 import weakref
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import NoReturn
@@ -89,16 +89,22 @@ TRAINING_MODULES = ("torch._dynamo",)
 JOB_IDLE_SECONDS = 60.0
 """Time without requests after which the server of a job ends."""
 
+_ALWAYS_RUN = "*stages.preflight.code*|*stages.preflight.source*"
+"""A shell pattern for the commands of the stages that need none of these modules."""
+
 _FORWARDED = ("SIGINT", "SIGTERM", "SIGHUP")
 """Signals that a client forwards to its program."""
 
 
 @contextmanager
-def forked_workers() -> Iterator[None]:
+def forked_workers(on_demand: bool = False) -> Iterator[None]:
     """Run a fork server during the block, for the workers of a cluster that is started in it.
 
     A server that is already running is reused. Does nothing outside Linux, where some libraries do
     not survive a fork.
+
+    With `on_demand`, the server imports nothing before its first request, and `forked_python` forks
+    only our stages, except the two that run when there is nothing else to do.
     """
     from pipelines.runtime import shortcuts
 
@@ -107,13 +113,15 @@ def forked_workers() -> Iterator[None]:
         return
     folder = tempfile.mkdtemp(prefix="vsr-", dir="/tmp")
     address = os.path.join(folder, "fork")  # a socket's path must be short
-    server = _start(address)
+    server = _start(address, on_demand)
     python = Path(folder, "python")
     client = shlex.join([sys.executable, "-IS", str(CLIENT)])
     plain = shlex.quote(sys.executable)
     safe = 'test "$1 $2" = "-P -m" && shift && export PYTHONSAFEPATH=1'
+    forked = f'case "$*" in {_ALWAYS_RUN}) false;; *"-m stages."*) ;; *) false;; esac'
+    choice = f'{forked} || exec {plain} "$@"\n' if on_demand else ""
     python.write_text(
-        f'#!/bin/sh\n{safe}\ntest "$1" = -m && exec {client} "$@"\nexec {plain} "$@"\n'
+        f'#!/bin/sh\n{choice}{safe}\ntest "$1" = -m && exec {client} "$@"\nexec {plain} "$@"\n'
     )
     python.chmod(0o700)
     os.environ[ADDRESS] = address
@@ -132,6 +140,21 @@ def forked_python() -> Path | None:
     return Path(address).with_name("python") if address else None
 
 
+def fork_stages() -> None:
+    """Make the `dvc repro` of this process fork its stages, by putting `forked_python` on PATH.
+
+    Does nothing if the stages would run in another environment's Python, or on a cluster.
+    """
+    ours = os.path.dirname(shutil.which("python") or "") == os.path.dirname(sys.executable)
+    if not ours or ADDRESS in os.environ or os.environ.get("RAY_ADDRESS"):
+        return
+    server = ExitStack()
+    atexit.register(server.close)
+    server.enter_context(forked_workers(on_demand=True))
+    if python := forked_python():
+        os.environ["PATH"] = f"{python.parent}{os.pathsep}{os.environ['PATH']}"
+
+
 def preload(modules: Iterable[str]) -> None:
     """Ask the fork server, if there is one, to import modules for all its future children."""
     with socket.socket(socket.AF_UNIX) as server, suppress(KeyError, OSError):
@@ -139,7 +162,7 @@ def preload(modules: Iterable[str]) -> None:
         server.sendall(json.dumps({"modules": [*modules]}).encode())
 
 
-def _start(address: str) -> subprocess.Popen[bytes]:
+def _start(address: str, on_demand: bool) -> subprocess.Popen[bytes]:
     from pipelines.support.cpu import ENVIRONMENT
 
     with _listen(address) as listener:
@@ -147,7 +170,7 @@ def _start(address: str) -> subprocess.Popen[bytes]:
         environment = {**ENVIRONMENT, **os.environ, "OMP_NUM_THREADS": "1"}
         command = [sys.executable, "-P", __file__, address, str(listener.fileno())]
         return subprocess.Popen(
-            command,
+            command + ["on_demand"] * on_demand,
             stdin=subprocess.PIPE,
             pass_fds=[listener.fileno()],
             env=environment,
@@ -374,7 +397,9 @@ if __name__ == "__main__":
         "ignore", "This process .* is multi-threaded", DeprecationWarning, "__main__"
     )
     try:
-        serve(sys.argv[1], socket.socket(fileno=int(sys.argv[2])))
+        requests = socket.socket(fileno=int(sys.argv[2]))
+        needed = not sys.argv[3:] or requests in select.select([requests, sys.stdin], [], [])[0]
+        serve(sys.argv[1], requests, WORKER_MODULES if needed else ())
     except KeyboardInterrupt:
         os._exit(128 + signal.SIGINT)
     try:

@@ -327,6 +327,7 @@ def test_a_model_counts_however_an_argument_names_it(tmp_path, monkeypatch, argu
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
+@pytest.mark.long
 def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
     page = (Path(__file__).parents[2] / "docs/external.md").read_text()
     (block,) = [

@@ -208,6 +208,7 @@ def restore_on_a_node_with_a_small_gpu():
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_real_node_falls_back_to_tiles(vsr, tmp_path):
     command = ["restore", put(tmp_path / "in", moving(2, 132, 200)), "--weights", "lite_fast"]
     program = f"from {__name__} import restore_on_a_node_with_a_small_gpu as run; run()"

@@ -29,6 +29,7 @@ from pipelines.runtime.shortcuts.fork_server import (
     preload,
 )
 from tests.support import forking
+from tests.support.project import ROOT, Project
 
 pytestmark = [
     pytest.mark.slow,
@@ -363,3 +364,23 @@ def test_an_interruption_during_the_fork_ends_the_program(tmp_path, monkeypatch)
         done = subprocess.run([forked_python(), "-m", "this"], capture_output=True)
     assert (done.returncode, done.stdout, done.stderr) == (130, b"", b"")
     assert (tmp_path / "renewed").exists()
+
+
+def test_a_plain_dvc_repro_forks_only_our_heavy_stages(tmp_path: Path) -> None:
+    forked = {"stages.preflight.code": False, "users_own": False, "stages.train": True}
+    for module in forked:
+        file = tmp_path / f"{module.replace('.', '/')}.py"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("import sys; print('torch' in sys.modules)")
+    (tmp_path / "stages/__init__.py").touch()
+    program = (
+        "import subprocess, sys; from pipelines.runtime.shortcuts import fork_server\n"
+        "fork_server.fork_stages(); print(fork_server.forked_python(), flush=True)\n"
+        "for module in sys.argv[1:]: subprocess.run(['python', '-m', module], check=True)"
+    )
+    python, *said = (
+        Project(ROOT)
+        .run(sys.executable, "-c", f"import os; os.chdir({str(tmp_path)!r}); {program}", *forked)
+        .split()
+    )
+    assert said == [*map(str, forked.values())] and not Path(python).exists()

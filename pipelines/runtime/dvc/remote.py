@@ -75,7 +75,9 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
                 continue
             if not known[name].changed():
                 left.remove(name)
-            elif _pull_locked(repo, known[name]) or _pull_cached(repo, known[name]):
+                continue
+            _forget_folders(repo)
+            if _pull_locked(repo, known[name]) or _pull_cached(repo, known[name]):
                 print(f"[{name}] downloaded", flush=True)
                 left.remove(name)
                 restored.append(known[name])
@@ -111,6 +113,13 @@ def _pull_cached(repo: Repo, stage: PipelineStage) -> bool:
         stage.save()
         return True
     return False
+
+
+def _forget_folders(repo: Repo) -> None:
+    """Clear DVC's local list of the remote's folders: every transfer would ask for each of them."""
+    from dvc_data.hashfile.db import get_index
+
+    get_index(repo.cloud.get_remote_odb()).clear()
 
 
 def _download(repo: Repo, stage: PipelineStage) -> None:
@@ -206,6 +215,7 @@ class _Uploads:
         """Upload a stage's outputs, and then the entries of the run cache that lead to them."""
         target = name if name.endswith(".dvc") else f"{lockfile.GRAPH}:{name}"
         stage = repo.stage.get_target(str(self._root / target))
+        _forget_folders(repo)
         for objects in stage.get_used_objs().values():
             if repo.cloud.push(objects).failed:
                 raise ConnectionError(f"the upload of {name} broke off")

@@ -82,10 +82,10 @@ test-slow: $(READY)
 	$(BIN)/pytest $(MEMORY)
 	$(PYTEST) -m 'slow and not long' --numprocesses 3 --ignore $(MEMORY) --ignore tests/cluster
 
-# The tests name what is still missing.
+# The tests name what is still missing. SeaweedFS 4.12 to 4.20 keep a core busy while idle.
 test-cluster: $(READY)
 	@if [ "$$(id -u)" = 0 ] && ! command -v weed >/dev/null && [ ! -x .venv/lab/bin/weed ] && command -v micromamba >/dev/null; then \
-		micromamba create --quiet --yes --prefix "$(CURDIR)/.venv/lab" --channel conda-forge seaweedfs; fi
+		micromamba create --quiet --yes --prefix "$(CURDIR)/.venv/lab" --channel conda-forge 'seaweedfs<4.12'; fi
 	$(BIN)/pytest -rs -m '$(or $(FORM),not long)' tests/cluster
 
 test-papers: $(READY)

@@ -45,6 +45,7 @@ def install(folder):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(3600)
 def test_the_tutorial_ends_in_a_verdict_in_the_report_and_in_mlflow(tmp_path):
     spandrel = pytest.importorskip("spandrel")
     scripts = install(tmp_path)

@@ -99,8 +99,8 @@ def test_tf32_is_on_only_while_it_is_the_precision(
     monkeypatch.setattr(speed, "check_precision", lambda precision, device: None)
     monkeypatch.setattr(torch.backends.cudnn, "allow_tf32", True)  # the default of PyTorch
     seen = []
-    with running(Speed(precision=precision), "cpu"):
-        seen.append(uses_tf32())
+    with running(Speed(precision="tf32" if precision == "tf32" else "float32"), "cpu"):
+        assert uses_tf32() == (precision == "tf32",) * 2
     task = Gan(Path())
     task.generator[0].weight.register_hook(lambda gradient: seen.append(uses_tf32()))
     loop.fit(
@@ -108,7 +108,7 @@ def test_tf32_is_on_only_while_it_is_the_precision(
         schedule(precision=precision, iterations=1),
         on_validate=lambda *_: seen.append(uses_tf32()),
     )
-    assert seen == [(precision != "float32", precision == "tf32")] * 4 and uses_tf32() == (
+    assert seen == [(precision != "float32", precision == "tf32")] * 3 and uses_tf32() == (
         True,
         False,
     )

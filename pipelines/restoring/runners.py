@@ -19,7 +19,6 @@ from torch import Tensor
 from models import Network
 from models.backbones.chunked import ChunkedNetwork
 from models.backbones.online import OnlineNetwork, State
-from models.backbones.recurrent import RecurrentFeatures
 from models.backbones.shared_flow import SharedFlow
 from models.common import foreign
 from models.common.registry import is_foreign, takes_shortcuts
@@ -304,7 +303,8 @@ def with_offloading(
     Raises:
         TooLarge: the clip does not fit even so, or the network is not recurrent.
     """
-    parts = [part for part in network.modules() if isinstance(part, RecurrentFeatures)]
+    # Importing `RecurrentFeatures` would make every restoration depend on its code.
+    parts: list[Any] = [part for part in network.modules() if hasattr(part, "offloads")]
     done = 0
     try:
         for frame in frames_from(0):

@@ -7,6 +7,7 @@ import ctypes
 import hashlib
 import mmap
 import os
+import runpy
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
@@ -574,8 +575,9 @@ def test_a_processor_without_vectors_uses_pytorch() -> None:
 
 def test_an_unknown_pytorch_switches_the_routines_off(monkeypatch):
     assert routine._knows_torch()
-    monkeypatch.setattr(private_torch, "KNOWN", False)
-    with pytest.warns(UserWarning, match="off under PyTorch"):
+    monkeypatch.setattr(torch, "__version__", "2.99.0+cpu")
+    monkeypatch.setattr(private_torch, "KNOWN", runpy.run_path(private_torch.__file__)["KNOWN"])
+    with pytest.warns(UserWarning, match="off under PyTorch 2.99"):
         monkeypatch.setattr(routine, "_AVAILABLE", routine._knows_torch())
     monkeypatch.delattr(torch._C, "_len_torch_dispatch_stack")
     assert not routine.supported(torch.ones(1))

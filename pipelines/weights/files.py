@@ -164,7 +164,7 @@ def how_to_get(name: str) -> str:
     files = " and ".join(f"{name}/{file}" if weights.folder else file for file in weights.files)
     return (
         f"needs the weights {name!r}: put {files} from {weights.url} into the folder that "
-        "VSR_WEIGHTS names"
+        f"VSR_WEIGHTS names, or run `vsr weights --download {name}`"
     )
 
 

@@ -107,7 +107,7 @@ def test_a_trial_reaches_the_report(study, publishers, tmp_path):
             publishers.publish_dataset(dataset)
             vsr("fetch", name)
     for name in OF_METRICS.get(study, ()):
-        vsr("weights", name)
+        vsr("weights", "--download", name)
 
     said = vsr("repro", "--trial")
     assert "[report] done" in said and "The trial passed" in said

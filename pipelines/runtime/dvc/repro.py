@@ -403,12 +403,12 @@ def _startable(ready: Sequence[str], running: Sequence[str], jobs: int) -> list[
 
 
 def _order(graph: Graph) -> list[str]:
-    """Sort all stages by priority: the one with the longest chain of dependents comes first."""
+    """Sort all stages by priority: `check`, then the one with the longest chain of dependents."""
     chain = dict.fromkeys(graph, 1)
     for stage in reversed([*TopologicalSorter(graph).static_order()]):
         for need in graph[stage]:
             chain[need] = max(chain[need], 1 + chain[stage])
-    return sorted(graph, key=lambda stage: (-chain[stage], stage))
+    return sorted(graph, key=lambda stage: (stage != CHECK, -chain[stage], stage))
 
 
 @contextmanager

@@ -102,7 +102,9 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
     """The contents of a workspace's params.yaml and recipes for a trial, by path."""
     files = (Path("params.yaml"), params.FILES["recipes"], params.FILES["methods"])
     tree, recipes, methods = (_unshared(yaml_files.read(root / file)) for file in files)
-    methods = _unshared(inheritance.completed(methods))
+    # With their aliases written out, all recipes would take each stage seconds to parse.
+    methods = _used(_unshared(inheritance.completed(methods)), loaded)
+    recipes = {name: steps for name, steps in recipes.items() if name in loaded.degradations}
     profiles = (profile for each in methods.values() for profile in each.values())
     for entry in (*tree.get("starts", {}).values(), *profiles):
         if entry.get("training"):
@@ -117,6 +119,18 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
         elif (root / "data" / "hr" / name).is_dir():
             tree["corpora"][name]["source"] = sample.INGESTED
     return dict(zip(files, (tree, recipes, methods), strict=True))
+
+
+def _used(methods: dict[str, Any], loaded: Params) -> dict[str, Any]:
+    """The profiles that the study's methods name, and those that define a user's network."""
+    entries = (*loaded.experiments.values(), *loaded.baselines.values())
+    named = {(entry.method, entry.profile) for entry in entries}
+    used: dict[str, Any] = {}
+    for method, profiles in methods.items():
+        for name, profile in profiles.items():
+            if (method, name) in named or profile.get("network"):
+                used.setdefault(method, {})[name] = profile
+    return used
 
 
 def _shorten(training: dict[str, Any]) -> None:

@@ -118,7 +118,7 @@ def with_priors_and_a_claim(tree):
 @pytest.mark.long
 def test_a_study_of_real_footage_survives_outages(shared_data, shared_weights, lab):
     if not (sam := weights.local("sam2.1_hiera_tiny")):
-        pytest.skip("needs SAM: run `vsr weights sam2.1_hiera_tiny`")
+        pytest.skip("needs SAM: run `vsr weights --download sam2.1_hiera_tiny`")
     shutil.copytree(sam, lab.hosts.folder / sam.name)
     shutil.copy(shared_weights / "raft_small_torchvision.pth", lab.hosts.folder)
     shutil.copytree(shared_data / "scenes", lab.hosts.folder / "laptop/home/clips")

@@ -9,6 +9,7 @@ the result.
 from __future__ import annotations
 
 import shutil
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -28,6 +29,9 @@ Part = Sequence[Frame] | ClipAttributes
 """What a worker yields: lists of frames, then the attributes of their clip."""
 
 _DRAFTS = ".drafts"
+
+_MANY_CLIPS = 5_000
+"""Joining this many clips takes long enough to be announced."""
 
 
 def build(
@@ -105,6 +109,8 @@ def build(
             )
         if verify is not None:
             verify()
+        if len(jobs) >= _MANY_CLIPS:
+            print(f"{label}: joining {len(jobs):,} clips into shards", file=sys.stderr, flush=True)
         for name, (out, _) in outputs.items():
             folder = work / name
             clips = [

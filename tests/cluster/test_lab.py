@@ -63,13 +63,17 @@ def stages(log, state):
     return set(re.findall(rf"\[(\S+)\] {state}", log))
 
 
-def test_local_footage_is_trained_on_two_hosts_and_reported_on_the_laptop(lab):
+def prepare_pans(lab):
     for row, clip in enumerate("abc"):
         folder = lab.hosts.folder / "laptop/home/clips" / clip
         folder.mkdir(parents=True)
         for t in range(4):
             cv2.imwrite(str(folder / f"{t}.png"), data.coffee()[99 * row :][:64, t : t + 96])
-    root = prepare(lab, {"kind": "frames", "splits": {"c": "test"}})
+    return prepare(lab, {"kind": "frames", "splits": {"c": "test"}})
+
+
+def test_local_footage_is_trained_on_two_hosts_and_reported_on_the_laptop(lab):
+    root = prepare_pans(lab)
     log = lab.hosts.run("laptop", "vsr", "submit", cwd=STUDY)
     assert "ingest@mine" in stages(log, "downloaded") and "failed" not in log, log
     assert stages(log, "uploaded") == stages(log, "done") > {"train@basicvsr_bi", "report"}
@@ -81,6 +85,19 @@ def test_local_footage_is_trained_on_two_hosts_and_reported_on_the_laptop(lab):
     runs = "import mlflow; print(mlflow.search_runs(experiment_names=['vsr/methods']).status)"
     assert "FINISHED" in lab.python(runs)
     assert lab.hosts.environment["AWS_SECRET_ACCESS_KEY"] not in log
+
+
+@pytest.mark.long
+def test_a_submitted_trial_forecasts_for_each_worker_and_leaves_nothing(lab):
+    root = prepare_pans(lab)
+    lock = (root / "dvc.lock").read_text()
+    log = lab.hosts.run("laptop", "vsr", "submit", "--trial", cwd=STUDY)
+    print(log)
+    assert "The trial passed" in log and "report" in stages(log, "done")
+    assert all(f"{worker}: a training reads" in log for worker in WORKERS)
+    assert not stages(log, "uploaded") and (root / "dvc.lock").read_text() == lock
+    assert not (root / "report").exists()
+    assert "vsr/methods" not in lab.python("import mlflow; print(mlflow.search_experiments())")
 
 
 def wait_until(condition, job):

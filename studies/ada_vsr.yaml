@@ -38,6 +38,12 @@ suites:
     corpora: [vimeo90k, vid4]
     degradations: [bi_x4_t2, aniso_x4_t2]
     metrics: [psnr, ssim]
+  ada_vsr_first_stages:           # without a suite, they would also restore all of Vimeo-90K-T
+    title: Ada-VSR before and after meta-training
+    methods: [ada_first, ada_vsr, ada_tsr, ada_only_tsr]
+    corpora: [vid4]
+    degradations: [bi_x4_t2, aniso_x4_t2]
+    metrics: [psnr, ssim]
 
 claims:
   ada_temporal_pretraining: {title: Pretraining Ada-VSR's temporal module helps, with: ada_vsr, without: ada_only_ssr,

@@ -77,6 +77,12 @@ suites:
     corpora: [reds]
     degradations: [crf15_x4, crf25_x4, crf35_x4]
     metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]
+  sdatc_first_stages:             # without a suite, they would be tested on all nine pairs
+    title: The initial checkpoints of SDATC and its baselines
+    methods: [bicubic, sdatc_denoiser, plusplus_reds, realbasicvsr_first, realesrgan_first]
+    corpora: [reds]
+    degradations: [crf25_x4]
+    metrics: [psnr, ssim, lpips_alex]
 
 claims:
   sdatc_distortion_control: {title: SDATC's distortion control helps, with: sdatc_dcm, without: sdatc_alone,

@@ -6,6 +6,7 @@ on one small sample each.
 """
 
 import os
+import re
 import subprocess
 
 import pytest
@@ -111,4 +112,6 @@ def test_a_trial_reaches_the_report(study, publishers, tmp_path):
 
     said = vsr("repro", "--trial")
     assert "[report] done" in said and "The trial passed" in said
-    assert "not applicable" not in said
+    # A first stage that no suite names is tried on every pair, also on those that it cannot restore.
+    shown = {method for suite in tree["suites"].values() for method in suite["methods"]}
+    assert shown.isdisjoint(re.findall(r"@(\w+)-.*not applicable", said))

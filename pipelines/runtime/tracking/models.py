@@ -80,7 +80,12 @@ def register_model(
             version_tags = {**tags, "vsr.model.name": name}
             with as_default_store(run.uri):
                 client.create_model_version(
-                    registered, source, run.id, tags=version_tags, model_id=model_id
+                    registered,
+                    source,
+                    run.id,
+                    tags=version_tags,
+                    model_id=model_id,
+                    await_creation_for=0,  # it is ready at once, and waiting prints a line
                 )
         # These tags mark the steps above as done, so they come last.
         log_texts(client, run.id, {}, {**tags, ID: model_id})

@@ -25,14 +25,14 @@ def png(clip, t, size, scale=1):
     return cv2.imencode(".png", frame)[1].tobytes()
 
 
-def archive(file, size):
-    """The bytes of the publisher's archive of this name, with frames of `size` (H, W)."""
+def archive(file, size, length):
+    """The bytes of the publisher's archive of this name, with `length` frames of `size` (H, W)."""
 
     def frames(pattern, clips, first=0, scale=1):
         return {
             pattern.format(clip, first + t): png(file + clip, t, size, scale)
             for clip in clips
-            for t in range(FRAMES)
+            for t in range(length)
         }
 
     name = file.partition(".")[0].removeprefix("testset_")

@@ -31,17 +31,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Publishers(http.server.ThreadingHTTPServer):
-    """Serves `files` by their published addresses. Frames have the `size` (H, W)."""
+    """Serves `files` by their published addresses. Clips have `length` frames of `size` (H, W)."""
 
-    def __init__(self, folder, size):
+    def __init__(self, folder, size, length):
         super().__init__(("127.0.0.1", 0), Handler)
         threading.Thread(target=self.serve_forever, daemon=True).start()
-        self.folder, self.size, self.files = folder, size, {}
+        self.folder, self.size, self.length, self.files = folder, size, length, {}
         self.python = install(wheel(folder), folder / "env")
         self.installed = next(folder.glob("env/lib/*/site-packages"))
         here = f'    url = "http://127.0.0.1:{self.server_port}/" + requests.utils.quote(url, "")\n'
         self.rewrite("pipelines/support/downloads.py", r"(?=    if settings.OFFLINE)", here)
-        shape = f"Shape({archives.FRAMES}, {size[0]}, {size[1]})"
+        shape = f"Shape({length}, {size[0]}, {size[1]})"
         self.rewrite("pipelines/clips/corpora/*.py", r"Shape\([\w()]+, \d+, \d+\)", shape)
         for published, count in {
             "72_436": 5,
@@ -72,7 +72,7 @@ class Publishers(http.server.ThreadingHTTPServer):
 
     def publish_dataset(self, dataset):
         for each in dataset.archives:
-            self.publish(each.url, archives.archive(each.file, self.size), each.sha256)
+            self.publish(each.url, archives.archive(each.file, self.size, self.length), each.sha256)
 
     def publish_weights(self, name):
         published = registry.find(name)

@@ -2,7 +2,7 @@
 
 Its stages, protocols, metrics and losses are the real ones, and so are its networks except SAM and
 the diffusion models. Data sets are miniatures, weights are random, and a training takes three steps
-on one small sample each.
+on one small sample each. Networks are timed on clips as short as the miniatures'.
 """
 
 import os
@@ -13,6 +13,7 @@ import pytest
 import torch
 
 from models.diffusion.star import star_release
+from pipelines import params
 from pipelines.datasets.registry import DATASETS
 from pipelines.support import digests
 from pipelines.workspace import studies
@@ -30,6 +31,8 @@ OF_METRICS = {
 }
 SIZES = {"sdatc": (96, 192), "ada_vsr": (128, 128), "dcgu": (96, 96)}
 """NIQE needs two blocks, Ada-VSR downscales twice, and DCGU by 12. The others take 64×64."""
+LENGTHS = {"sdatc": 3}
+"""FID runs Inception on every frame of a hundred cells. The others take septuplets."""
 
 
 def shrink_batches(tree):
@@ -69,8 +72,11 @@ def with_tiny_star(tree, publishers, root):
 
 @pytest.fixture
 def publishers(study, tmp_path):
-    with Publishers(tmp_path, SIZES.get(study, (64, 64))) as server:
+    size, length = SIZES.get(study, (64, 64)), LENGTHS.get(study, archives.FRAMES)
+    with Publishers(tmp_path, size, length) as server:
+        server.rewrite("pipelines/restoring/measure/timing.py", '"cpu": 30', f'"cpu": {length}')
         server.rewrite("pipelines/runtime/trial/scratch.py", r"STEPS = \d+", "STEPS = 3")
+        server.rewrite("pipelines/shipped/.dvc/config", "reflink,", "")  # as the forecast advises
         yield server
         server.shutdown()
 
@@ -112,6 +118,8 @@ def test_a_trial_reaches_the_report(study, publishers, tmp_path):
 
     said = vsr("repro", "--trial")
     assert "[report] done" in said and "The trial passed" in said
-    # A first stage that no suite names is tried on every pair, also on those that it cannot restore.
+    # A first stage that nothing names is tried on every pair, also on those that it cannot restore.
     shown = {method for suite in tree["suites"].values() for method in suite["methods"]}
+    for claim in params.load(root / "params.yaml").claims.values():
+        shown.update(claim.experiments)
     assert shown.isdisjoint(re.findall(r"@(\w+)-.*not applicable", said))

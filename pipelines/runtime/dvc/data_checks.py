@@ -11,6 +11,7 @@ from pipelines.clips.corpora import vimeo90k
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.datasets import motion
 from pipelines.evaluation import protocols
+from pipelines.runtime.dvc.cache_copies import copies
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.trial import ledger
 from pipelines.support import downloads
@@ -72,7 +73,8 @@ def _check_disk(root: Path, loaded: params.Params, corpora: Iterable[str]) -> No
         and (pixels := _pixels(loaded.corpora[name], root))
     }
     if sizes and not ledger.is_trial():
-        downloads.check_room(root, sum(sizes.values()), f"ingesting {' and '.join(sizes)}")
+        needed = copies(root) * sum(sizes.values())
+        downloads.check_room(root, needed, f"ingesting {' and '.join(sizes)}")
 
 
 def _pixels(corpus: params.Corpus, root: Path) -> int:

@@ -12,7 +12,7 @@ from pathlib import Path
 from pipelines import params
 from pipelines.params import Params, Schedule
 from pipelines.params.cells import possible_stores
-from pipelines.runtime.dvc import cells_file, plan, repro
+from pipelines.runtime.dvc import cache_copies, cells_file, plan, repro
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.migration import lockfile
@@ -103,11 +103,14 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
     print(
         f"\nDuration:   {plan.format_duration(seconds)} on {cluster.cores} cores and {cluster.gpus} GPUs, with --jobs {cluster.jobs}"
     )
-    # A stage holds its clips twice while it joins them to shards.
-    peak = size + max(each.size for each in estimates.values())
+    copies = cache_copies.copies(root)
+    # A stage holds its clips twice while it joins them to shards, before DVC copies them.
+    peak = max(copies * size, size + max(each.size for each in estimates.values()))
     print(
-        f"This disk:  {format_size(size)}, and at most {format_size(peak)} meanwhile; {format_size(shutil.disk_usage(root).free)} are free"
+        f"This disk:  up to {format_size(peak)}; {format_size(shutil.disk_usage(root).free)} are free"
     )
+    if copies > 1:
+        print(f"            {cache_copies.ADVICE}")
     print(f"DVC remote: {format_size(size)}")
     read = max((_read_by(name, graph, estimates) for name in schedules), default=0.0)
     for node, capacity in cluster.caches.items():
@@ -118,7 +121,7 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
             f"{node}: a training reads up to {format_size(read)} of clips, and its cache holds {format_size(capacity)}{advice}"
         )
     made = sum(_size(root, entry) for entry in entries.values())
-    check_room(root, round(size - made), "the rest of the run")
+    check_room(root, round(copies * (size - made)), "the rest of the run")
 
 
 def _estimates(

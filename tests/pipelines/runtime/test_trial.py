@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import re
 import shutil
+import subprocess
 
 import pytest
 import yaml
+from dvc.repo import Repo
 
 from pipelines import params
+from pipelines.runtime.dvc.cache_copies import copies
 from pipelines.runtime.trial import forecast, scratch
 from pipelines.runtime.trial.ledger import Work
 from pipelines.workspace import costs, creation, studies
@@ -26,8 +29,26 @@ def test_a_trial_keeps_the_stages_and_sizes_of_a_study(name, tmp_path):
         (tmp_path / file).write_text(yaml.dump(tree, Dumper=yaml.CSafeDumper, sort_keys=False))
     tried = params.load(tmp_path / "params.yaml")
     assert costs.stages(tried) == costs.stages(whole)
+    assert "lite" not in tried.methods  # each stage would parse the unused recipes
     for short, long in zip(costs.trainings(tried), costs.trainings(whole), strict=True):
         assert (short.iterations, short.batch, short.crop) == (12, long.batch, long.crop)
+
+
+@pytest.mark.parametrize("links", ["copy", "hardlink,copy", "symlink", "reflink,hardlink,copy"])
+def test_the_copies_of_an_output_are_those_that_dvc_makes(links, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with Repo.init(str(tmp_path), no_scm=True) as repo, repo.config.edit() as config:
+        config["cache"]["type"] = links
+    (tmp_path / "dvc.yaml").write_text(
+        "stages: {a: {cmd: [mkdir out, echo 1 > out/a], outs: [out]}}"
+    )
+    expected = copies(tmp_path)
+    with Repo(str(tmp_path)) as repo:
+        repo.reproduce("a")
+    [cached] = (file for file in tmp_path.glob(".dvc/cache/files/*/*/*") if not file.suffix)
+    clone_it = ["cp", "--reflink=always", "out/a", "clone"]
+    cloned = links.startswith("reflink") and not subprocess.run(clone_it).returncode
+    assert expected == (1 if cloned or cached.samefile("out/a") else 2)
 
 
 def test_only_the_work_on_clips_grows_and_spreads():
@@ -66,6 +87,7 @@ def test_a_trial_reaches_the_report_forecasts_and_leaves_nothing(tmp_path):
     said = project.run("vsr", "repro", "--trial")
     print(said)
     assert "[report] done" in said and "step 12/12" in said and "Report:" not in said
+    assert re.findall(r"\[(\S+)\] started", said)[0] == "check"
     megabytes = float(re.search(r"^ingest .* (\S+) MB$", said, re.MULTILINE)[1])
     assert megabytes == pytest.approx(1000 * 4 * 64 * 96 * 3 / 1e6, rel=0.1)
     left = "data", "results", "report", "ml*", "dvc.lock", ".dvc/cache", ".dvc/tmp/exps/*"

@@ -67,6 +67,10 @@ LEARNING_CHUNK = 2**17
 """HR pixels to filter at once on a GPU, with gradients: the backward pass needs some kB for each.
 """
 
+SMALL_FRAME = 2**19
+"""HR feature values of a batch's frame up to which training keeps the filter's intermediate tensors.
+"""
+
 MATCH_SIDE = 3
 """Side of the window of candidates in a matched patch."""
 
@@ -374,7 +378,8 @@ class DCGU(Head):
         self, features: Tensor, query: Tensor | None, plan: Plan
     ) -> tuple[Tensor, Tensor]:
         """The residual of a frame, (N, 3, H, W), and the state for the next frame."""
-        count, _, height, width = features.shape
+        count, channels, height, width = features.shape
+        large = count * channels * math.prod(plan.size) > SMALL_FRAME
         radius = self.side // 2
         padded = pad_reflect(features.permute(0, 2, 3, 1), radius, self.patch)
         stride = padded.shape[2]
@@ -416,7 +421,7 @@ class DCGU(Head):
         def filter_group(clip: int, group: PixelGroup) -> Tensor:
             parts = []
             for chunk in self._chunks(group, padded.device):
-                if torch.is_grad_enabled():
+                if large and torch.is_grad_enabled():
                     # Recomputed in the backward pass: the intermediate tensors of all chunks would
                     # not fit into memory.
                     parts.append(

@@ -73,6 +73,20 @@ def test_the_search_has_a_gradient_from_the_first_step(kind, learns):
     assert gradient.isfinite().all() and gradient.any() == learns
 
 
+def test_recomputing_the_filter_of_large_frames_changes_no_gradient(monkeypatch):
+    torch.manual_seed(0)
+    head = dcgu.DCGU(4, 8, 9, 2, "confidence", "searched", True, True, "similarity", "cosine")
+    features = torch.randn(2, 2, 4, 6, 6, requires_grad=True)
+
+    def gradients():
+        frames = head.frames(iter(features), torch.zeros(2, 1, 2, 6, 6), (15, 15))
+        return torch.autograd.grad(sum(frames).square().sum(), [features, *head.parameters()])
+
+    kept = gradients()
+    monkeypatch.setattr(dcgu, "SMALL_FRAME", 0)
+    assert all(map(torch.equal, kept, gradients()))
+
+
 def test_the_cosine_search_is_trained_on_more_than_one_chunk():
     methods = params.load(params.ROOT / "params.yaml").methods
     for name in "claims_v2", "published", "vimeo", "context_bicubic":

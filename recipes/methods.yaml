@@ -419,7 +419,7 @@ basicvsr_plusplus_metasr: &claimed_heads
   <<: *any_scale_plusplus
   claims_v2:                    # the study claims_dcgu_v2; a crop has 100 patches, so DCGU hashes them into two chunks
     options: &claims_head_v2 {<<: *claims_head, clip_cell: true, damping: 0.7}
-    training: &claims_any_scale_v2 {<<: *claims_any_scale, crop: 40, validate_on: {frames: 5, crop: 48}}
+    training: &claims_any_scale_v2 {<<: *claims_any_scale, batch: 1, crop: 40, validate_on: {frames: 5, crop: 48}} # 1.4 times the pixels of `claims`
 basicvsr_plusplus_lte: *claimed_heads
 basicvsr_plusplus_dcgu:
   <<: *any_scale_plusplus

@@ -152,7 +152,7 @@ class LineDisplay:
 
     def tick(self) -> None:
         """Print a summary of the running stages if one is due. Call this about once a second."""
-        if self._clock() - self._last_summary >= SUMMARY_SECONDS:
+        if self._running and self._clock() - self._last_summary >= SUMMARY_SECONDS:
             with self._lock:
                 self._last_summary = self._clock()
                 rows = [

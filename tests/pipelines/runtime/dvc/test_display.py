@@ -155,6 +155,8 @@ def test_the_first_of_a_kind_tells_how_long_the_others_take(tmp_path: Path) -> N
         clock.now += 600
         display.tick()
         display.end(name, True)
+    clock.now += 600
+    display.tick()  # nothing runs, so there is nothing to sum up
     first, second = (line for line in out.getvalue().splitlines() if "; running: " in line)
     assert first.startswith("0 of 3 done, 2 waiting; ") and second.startswith(
         "1 of 3 done, 1 waiting, about 10 min left; "

@@ -33,8 +33,8 @@ from tests.released import write
 from tests.support.front_door import Vsr, error, pngs
 
 HERE = Path(__file__).parent
-RELEASES = ("8a6e9fb", "d887e7c", "ec9a12a", "655a035", "b7dab1b")
-FIRST, SECOND, THIRD, FOURTH, LAST = RELEASES
+RELEASES = ("8a6e9fb", "d887e7c", "ec9a12a", "655a035", "b7dab1b", "ec3646d")
+FIRST, SECOND, THIRD, *_, LAST = RELEASES
 RESULT = "results/plain/parallax/bi_x4"
 
 each_release = pytest.mark.parametrize(

@@ -226,7 +226,7 @@ def _variables() -> list[str]:
                 "".join(file.read_text() for file in Path().glob(pattern)),
             )
         )
-        for pattern in ("docs/*.md", "pipelines/**/*.py")
+        for pattern in ("docs/**/*.md", "pipelines/**/*.py")
     )
     return sorted(docs & code)
 

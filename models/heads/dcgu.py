@@ -40,6 +40,7 @@ from models.heads.patches import (
 )
 from models.heads.search import EMBEDDING, CosineSearch, HashedSearch, PatchSearch
 from models.heads.spatial_filter import SpatialFilter
+from models.native.rows import select_rows
 
 CONTEXTS = ("confidence", "bicubic", "metasr")
 POINTS = ("searched", "square", "deformable")
@@ -410,12 +411,12 @@ class DCGU(Head):
             embeddings = None
             if keys is not None and queries is not None:
                 embeddings = (
-                    F.embedding(group.hr, queries[clip]).mT,
-                    F.embedding(candidates, keys[clip]),
+                    select_rows(queries[clip], group.hr).mT,
+                    select_rows(keys[clip], candidates),
                 )
             weights = None if match_weights is None else match_weights[clip, group.lr]
             return self._hr_features(
-                F.embedding(candidates, padded[clip]), embeddings, weights, group.phases, plan
+                select_rows(padded[clip], candidates), embeddings, weights, group.phases, plan
             )
 
         def filter_group(clip: int, group: PixelGroup) -> Tensor:

@@ -9,6 +9,7 @@ from torch import Tensor
 
 from models.backbones.any_scale import Head, Size
 from models.heads.coordinates import neighbours, queries_per_chunk
+from models.native.rows import select_rows
 
 
 class LocalEnsemble(Head):
@@ -48,7 +49,10 @@ class LocalEnsemble(Head):
         columns = neighbours(width, size[1]).to(features)
         cell = rows.distance.new_tensor([2 * height / size[0], 2 * width / size[1]])
         # Channels last, so that gathering an LR pixel copies contiguous memory.
-        codes = [code.flatten(2).transpose(1, 2).contiguous() for code in self.codes(features)]
+        codes = [
+            code.permute(0, 2, 3, 1).contiguous().flatten(0, 2) for code in self.codes(features)
+        ]
+        starts = torch.arange(count, device=features.device)[:, None] * (height * width)
         step = max(1, queries_per_chunk(features) // (count * size[1]))
         bands = []
         for top in range(0, size[0], step):
@@ -61,7 +65,7 @@ class LocalEnsemble(Head):
                         2 * band.distance[:, above, None], 2 * columns.distance[:, left]
                     )
                     weight = (band.weight[:, above, None] * columns.weight[:, left]).reshape(-1, 1)
-                    queried = tuple(code.index_select(1, index) for code in codes)
+                    queried = tuple(select_rows(code, starts + index) for code in codes)
                     colours = colours + weight * self.predict(
                         queried, dy.reshape(-1, 1), dx.reshape(-1, 1), cell
                     )

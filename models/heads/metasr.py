@@ -20,6 +20,7 @@ from models.common.blocks import full_precision
 from models.common.registry import check_booleans, check_positive
 from models.heads.coordinates import Axis, axis, clip_cells, queries_per_chunk
 from models.heads.mlp import MLP
+from models.native.rows import select_rows
 
 
 class MetaSR(Head):
@@ -102,20 +103,23 @@ class MetaSR(Head):
         """Upsample without explicit filters, (N, outputs, H, W): convolve the features once per
         hidden unit, then sum with the hidden units of each output pixel as weights.
         """
-        count, _, _, width = features.shape
+        count, _, height, width = features.shape
         last = self.imnet.last
         # The bias belongs to a hidden unit that is always 1.
         weights = torch.cat([last.weight, last.bias[:, None]], dim=1).unflatten(
             0, (self.channels, 3, 3, self.outputs)
         )
         filtered = F.conv2d(features, weights.permute(3, 4, 0, 1, 2).flatten(0, 1), padding=1)
-        filtered = filtered.flatten(2).transpose(1, 2).contiguous()
+        filtered = filtered.permute(0, 2, 3, 1).contiguous().flatten(0, 2)
+        starts = torch.arange(count, device=features.device)[:, None] * (height * width)
         right = columns.offsets[columns.phase]
         step = max(1, queries_per_chunk(features) // (count * len(right)))
         bands = []
         for lower, phase in zip(rows.lower.split(step), rows.phase.split(step), strict=True):
             hidden = F.pad(self._hidden(rows.offsets[phase], right, inverse), (0, 1), value=1.0)
-            gathered = filtered.index_select(1, (lower[:, None] * width + columns.lower).flatten())
+            gathered = select_rows(
+                filtered, starts + (lower[:, None] * width + columns.lower).flatten()
+            )
             band = gathered.unflatten(2, (self.outputs, -1)) @ hidden.flatten(0, 1)[..., None]
             bands.append(band.squeeze(-1).transpose(1, 2).unflatten(2, (-1, len(right))))
         return torch.cat(bands, dim=2)

@@ -8,8 +8,11 @@ import torch
 from torch import Tensor
 from torch.autograd.function import once_differentiable
 
-from models.native.filtering import filter_candidates
+from models.native.filtering import filter_candidates, filter_gradients
 from models.native.routine import Context, supported
+
+_SMALL_PRODUCT = 400
+"""Multiplications below which PyTorch multiplies two matrices of a batch slowly, without BLAS."""
 
 
 class SpatialFilter(torch.autograd.Function):
@@ -62,6 +65,16 @@ class SpatialFilter(torch.autograd.Function):
     @once_differentiable
     def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor | None, ...]:
         candidates, centre, weights, filters, phases = ctx.saved_tensors
+        small = len(phases) > 1 and gradient[0].numel() < _SMALL_PRODUCT
+        if (
+            small
+            and max(map(len, ctx.taps)) <= 2
+            and supported(gradient, candidates, weights, filters)
+        ):
+            d_candidates, *others = filter_gradients(
+                gradient, candidates - centre[:, None], weights, filters, phases, ctx.taps
+            )
+            return d_candidates, -d_candidates.sum(dim=1), *others, None, None
         d_candidates, d_weights, d_filters = (
             torch.zeros_like(candidates),
             torch.zeros_like(weights),

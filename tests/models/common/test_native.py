@@ -27,6 +27,7 @@ from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.common.deform import by_gather, by_operator
 from models.common.threads import limit_threads
 from models.common.warp import flow_warp
+from models.heads import spatial_filter
 from models.native import (
     channelwise,
     compiler,
@@ -38,6 +39,7 @@ from models.native import (
     private_torch,
     recycling,
     routine,
+    rows,
     sampling,
     weight_gradient,
     winograd,
@@ -364,6 +366,41 @@ def test_the_spatial_filter(channels: int, rows_of_phases: int) -> None:
         ],
         [exact],
     )
+
+
+@pytest.mark.parametrize("channels", [3, 16, 37])
+def test_the_gradients_of_the_spatial_filter(channels, monkeypatch):
+    phases, taps = torch.randint(6, (7, 4)), [[0, 4], [1], [2, 3]]
+    inputs = (
+        torch.randn(7, 5, channels),
+        torch.randn(7, channels),
+        torch.randn(7, 4, 5).mT,
+        torch.randn(4, channels, 6).mT,
+    )
+
+    def filtered(*tensors):
+        return spatial_filter.SpatialFilter.apply(*tensors, phases, taps)
+
+    def formula(candidates, centre, weights, filters):
+        per_pixel = filters[[0, 1, 2, 2, 0]][:, phases]
+        return torch.einsum("jlpc,ljp,ljc->lpc", per_pixel, weights, candidates - centre[:, None])
+
+    found = with_gradients(filtered, *inputs)
+    assert_close(found, with_gradients(formula, *(each.double() for each in inputs)))
+    monkeypatch.setattr(spatial_filter, "_SMALL_PRODUCT", 0)
+    assert all(map(torch.equal, found, with_gradients(filtered, *inputs)))
+
+
+@pytest.mark.parametrize("channels", [1, 16, 37])
+def test_selected_rows_have_the_gradients_of_an_embedding(channels):
+    matrix, index = torch.randn(channels, 9).T, torch.randint(8, (6, 5)).T
+    ours, theirs = partial(rows.select_rows, index=index), partial(nn.functional.embedding, index)
+    assert all(map(torch.equal, with_gradients(ours, matrix), with_gradients(theirs, matrix)))
+
+    def slope(select, x):
+        return torch.autograd.grad(select(x).sin().sum(), x, create_graph=True)[0]
+
+    assert_close(*(with_gradients(partial(slope, select), matrix) for select in (ours, theirs)))
 
 
 def deformable(inputs: int, groups: int, height: int, width: int, layout: str) -> list[Tensor]:

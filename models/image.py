@@ -7,6 +7,7 @@ checkpoint alone defines the network, so it has no options.
 from __future__ import annotations
 
 import inspect
+import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -20,6 +21,9 @@ INSTALL = "networks of single images need spandrel, which is not installed: `pip
 
 PARAMETER_PREFIX = PREFIX
 """Prefix of the parameter names in files saved by this project."""
+
+KNOWN_SPANDREL = "0.4."
+"""The releases whose private `_call_fn` may be used."""
 
 PURPOSES = ("SR", "Restoration")
 
@@ -84,15 +88,35 @@ class Image(ImageAdapter):
         if self.network.training:
             height, width = images.shape[-2:]
             right, below = self.descriptor.size_requirements.get_padding(width, height)
-            # spandrel's public call clamps, and sets evaluation mode.
-            restored = self.descriptor._call_fn(self.network, pad_frames(images, below, right))
+            restored = self._training_call(pad_frames(images, below, right))
             restored = restored[..., : self.scale * height, : self.scale * width]
         else:
-            # Unwrapped from spandrel's inference mode, under which the operations of some
-            # architectures cannot be counted.
-            call = inspect.unwrap(type(self.descriptor).__call__)
-            restored = torch.cat([call(self.descriptor, image[None]) for image in images])
+            restored = torch.cat([self._public_call(image[None]) for image in images])
         return restored.reshape(len(frames), 3, *restored.shape[-2:])
+
+    def _public_call(self, images: Tensor) -> Tensor:
+        """spandrel's call, which sets evaluation mode and clamps. It is unwrapped from inference
+        mode, under which the operations of some architectures cannot be counted.
+        """
+        return inspect.unwrap(type(self.descriptor).__call__)(self.descriptor, images)
+
+    def _training_call(self, images: Tensor) -> Tensor:
+        """Restore (N, C, h, w) in training mode; without clamping if spandrel's version is known."""
+        import spandrel
+
+        if spandrel.__version__.startswith(KNOWN_SPANDREL):
+            return self.descriptor._call_fn(self.network, images)
+        warnings.warn(
+            f"under spandrel {spandrel.__version__}, training clamps its frames to [0, 1], so "
+            f"pixels beyond that get no gradient: install spandrel {KNOWN_SPANDREL}x to avoid it.",
+            stacklevel=1,
+        )
+
+        def keep_training(*_: object) -> None:
+            self.network.train()
+
+        with self.network.register_forward_pre_hook(keep_training):
+            return self._public_call(images)
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> Options | None:

@@ -370,3 +370,16 @@ def test_a_community_checkpoint_is_fine_tuned_and_written_back(name, root, vsr):
     image = torch.tensor(FRAMES[0]).permute(2, 0, 1).contiguous()[None] / 255
     expected = 255 * spandrel.ModelLoader().load_from_file("tuned.pth")(image)[0].permute(1, 2, 0)
     assert np.abs(restored(root / "2.pt", FRAMES[:1]) - expected.numpy()).max() <= 1
+
+
+def test_an_unknown_spandrel_trains_through_its_public_call(monkeypatch):
+    spandrel = pytest.importorskip("spandrel")
+    network = models.create("image")
+    network.build(spandrel_profiles.module("SwiftSRGAN").state_dict())  # it has batch norms
+    clip, first = torch.rand(2, 1, 3, 8, 8), next(network.parameters())
+    expected = network.train()(clip).clamp(0, 1)
+    monkeypatch.setattr(spandrel, "__version__", "0.9.0")
+    with pytest.warns(UserWarning, match="under spandrel 0.9.0"):
+        found = network(clip)
+    assert found.equal(expected) and network.network.training
+    assert torch.equal(*(torch.autograd.grad(each.sum(), first)[0] for each in (found, expected)))

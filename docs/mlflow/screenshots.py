@@ -118,9 +118,7 @@ def browser() -> Iterator[Page]:
             route.abort()
 
     with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(
-            executable_path=shutil.which("chromium"), args=["--no-sandbox"]
-        )
+        chromium = playwright.chromium.launch(executable_path=shutil.which("chromium"))
         context = chromium.new_context(viewport=SIZE, locale="en-GB")
         context.set_default_timeout(TIMEOUT)
         context.add_init_script(_SETTLED)

@@ -58,7 +58,7 @@ baselines:                        # methods that are not trained here
   lite_clean: {method: lite, profile: shipped, prior: none, weights: lite_clean}
   lite_video: {method: lite_video, profile: shipped, prior: none, weights: lite_video}
   lite_video_v2: {method: lite_video_v2, profile: shipped, prior: none, weights: lite_video_v2}
-  dcgu_collage: {method: basicvsr_plusplus_dcgu, profile: claims, prior: none, weights: basicvsr_plusplus_dcgu_collage}
+  dcgu_collage: {method: basicvsr_plusplus_dcgu, profile: claims_v2, prior: none, weights: basicvsr_plusplus_dcgu_collage_v2}
   dap_collage: {method: dap_64, profile: claims, prior: none, weights: dap_64_collage}
   ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
   ada_vsr_fixed: {method: ada_vsr, profile: claims_meta, prior: none, weights: ada_vsr_collage}

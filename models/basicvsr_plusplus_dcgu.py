@@ -12,20 +12,28 @@ from models.common.weights import shipped
 from models.heads.dcgu import DCGU
 from models.heads.dcgu_version1 import DCGUVersion1
 
+_SMALL = {
+    "channels": 16,
+    "groups": 2,
+    "hidden": 32,
+    "neighbours": 9,
+    "base": "bicubic",
+    "flow": "dis",
+}
+
 WEIGHTS = shipped(
     "basicvsr_plusplus_dcgu_collage",
     "3634dc4754704fe926dba509eeafc18d2c8f954df10c099ec9aca7a7f71d3a8f",
     "collage_short/any scale (1 to 4)",
     "docs/systems.md",
-    options={
-        "channels": 16,
-        "groups": 2,
-        "hidden": 32,
-        "neighbours": 9,
-        "base": "bicubic",
-        "flow": "dis",
-    },
+    options=_SMALL,
     window=5,
+) | shipped(
+    "basicvsr_plusplus_dcgu_collage_v2",
+    "4bc0fe1f542064f73b32ceedd8f1da9548b8443606ca82442512e60454f1edd6",
+    "collage_short/any scale (1 to 4)",
+    "docs/systems.md",
+    options=_SMALL | {"search": "cosine", "clip_cell": True, "damping": 0.7},
 )
 
 

@@ -20,6 +20,7 @@ from benchmarks.support import footage
 from models import Network
 from models.common.resize import imresize_to
 from models.heads.patches import extract_patches, pad_reflect
+from models.native.convolution import use_native
 from pipelines import api, networks
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.support.exits import translate_errors
@@ -60,6 +61,7 @@ def main(weights: Path, folders: list[Path], side: int, options: dict[str, objec
     """Print a row for each clip of the folders, and their mean."""
     stored = networks.load(weights)
     network = networks.load_as(weights, stored.name, stored.options | options)
+    use_native(network)
     head("clip", "×8 over a resize, dB", "one pass over short ones, dB", "rank of the match, %")
     figures = []
     for number, clip in enumerate(footage.clips(folders, 100, (side, side))):

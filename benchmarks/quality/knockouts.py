@@ -129,7 +129,7 @@ _DCGU = {"DCGU's head": silenced("head.conv_last")}
 PARTS: dict[tuple[str, str], dict[str, Variant]] = {
     ("dcgu_lite", "bi_x4"): _DCGU,
     ("dcgu_lite", "bi_x2"): _DCGU,
-    ("basicvsr_plusplus_dcgu_collage", "bi_x4"): {
+    ("basicvsr_plusplus_dcgu_collage_v2", "bi_x4"): {
         "DCGU's learned filters": silenced("head.filters.last"),
         "DCGU's search, similarity and gate": without_search,
     },

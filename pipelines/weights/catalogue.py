@@ -41,8 +41,11 @@ SHIPPED = {
     "lite_clean": Shipped("clean video", "lite", "lite_clean_1"),
     "lite_blind": Shipped("short clips of unknown degradation", "lite", "lite_blind_2"),
     "dcgu_lite": Shipped("clean video at any scale", "shipped", "dcgu_lite_2"),
+    "basicvsr_plusplus_dcgu_collage_v2": Shipped(
+        "any scale, by DCGU's own network", "claims_dcgu_v2", "dcgu2_full_1", exact=True
+    ),
     "basicvsr_plusplus_dcgu_collage": Shipped(
-        "any scale, by DCGU's own network", "claims_dcgu", "dcgu_full_1", exact=True
+        "the same, up to ×4 and in short passes", "claims_dcgu", "dcgu_full_1", exact=True
     ),
     "dap_lite": Shipped("clean streams, without delay", "shipped", "dap_lite_1"),
     "dap_64_collage": Shipped(

@@ -8,6 +8,7 @@ from skimage import data
 from torch.nn import functional as F
 
 import models
+from benchmarks.quality.dcgu import match_percentile
 from models import checkpoints
 from models.common.resize import imresize_to
 from models.heads import dcgu, search
@@ -61,6 +62,12 @@ def test_the_median_match_is_among_the_nearest_tenth_of_trained_features():
         for layer in (search.CosineSearch(16), network.head.search)
     )
     assert cosine < len(ranks) / 10 < product
+
+
+@pytest.mark.slow
+def test_the_trained_cosine_search_finds_patches_of_the_nearest_tenth():
+    network = networks.load(STORED.with_stem(f"{STORED.stem}_v2")).requires_grad_(False)
+    assert match_percentile(network, cat(80)[None]) < 10
 
 
 @pytest.mark.parametrize(("kind", "learns"), [("cosine", True), ("product", False)])

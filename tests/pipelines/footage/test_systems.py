@@ -28,6 +28,7 @@ from tests.pipelines.footage.test_cluster import InProcess
 from tests.support.front_door import error, put
 
 DCGU = "basicvsr_plusplus_dcgu_collage"
+DCGU_V2 = f"{DCGU}_v2"
 
 
 @pytest.fixture(autouse=True)
@@ -51,6 +52,8 @@ def psnr(restored, truth):
         ("dcgu_lite", "bi_x1_5", 1.5, 2),
         ("dcgu_lite", "bi_x3", 3, 2),
         (DCGU, "bi_x3", 3, 1.5),
+        (DCGU_V2, "bi_x3", 3, 1.5),
+        (DCGU_V2, "bi_x8", 8, 1),
         ("dap_64_collage", "bi_x4", 4, 1.5),
         ("lite_fast", "bi_x2", 2, 1),
         ("lite_fast_v2", "bi_x2", 2, 1),
@@ -92,9 +95,9 @@ def test_ada_vsr_loses_without_its_adaptation():
 
 
 def test_dcgu_loses_without_each_of_its_parts():
-    ((case, truth),) = knockouts.degraded_cases(DCGU, "bi_x4", [pan()])
+    ((case, truth),) = knockouts.degraded_cases(DCGU_V2, "bi_x4", [pan()])
     whole = psnr(knockouts.shipped(case), truth)
-    for part, without in knockouts.PARTS[DCGU, "bi_x4"].items():
+    for part, without in knockouts.PARTS[DCGU_V2, "bi_x4"].items():
         assert psnr(without(case), truth) < whole - 0.1, part
 
 

@@ -362,7 +362,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
         elif found.shipped and "lite" not in name:
-            assert (name, corpus) in (
+            assert (name.removesuffix("_v2"), corpus) in (
                 (f"{network.name}_collage", "collage_short"),
                 ("rdg_s_parallax", "path_traced"),
             )

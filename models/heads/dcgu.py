@@ -8,7 +8,7 @@ Eq. 2 to 7. The docstring of `DCGU` lists what the paper leaves open and how it 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from itertools import product
 from typing import NamedTuple
 
@@ -24,6 +24,7 @@ from models.common.resize import imresize_to
 from models.common.warp import flow_warp
 from models.heads.coordinates import MAX_TRAINED_SCALE, Axis, axis, clip_cells
 from models.heads.deformable import DeformableSampling
+from models.heads.dilation import degrid, dilated
 from models.heads.metasr import MetaSR
 from models.heads.mlp import MLP
 from models.heads.patches import (
@@ -151,7 +152,7 @@ class DCGU(Head):
         search: "cosine" for `CosineSearch`, which new trainings should use; or "product" for
             `PatchSearch`.
         clip_cell: whether the head keeps its footprint beyond `MAX_TRAINED_SCALE`. The spatial
-            filters are then those of `clip_cells`, and the output layers are dilated.
+            filters are then those of `clip_cells`, and the output layers are dilated, see `degrid`.
 
     Raises:
         ValueError: an option has an invalid value, or excludes another.
@@ -451,8 +452,8 @@ class DCGU(Head):
         spacing = [max(1, along.scale / MAX_TRAINED_SCALE) for along in (plan.rows, plan.columns)]
         if not self.clip_cell or max(spacing) == 1:
             return self.conv_last(self.conv_hr(hr)), state
-        hidden = leaky_relu(_dilated(self.conv_hr, hr, spacing))
-        return _dilated(self.conv_last, hidden, spacing), state
+        hidden = leaky_relu(dilated(self.conv_hr, hr, spacing))
+        return degrid(dilated(self.conv_last, hidden, spacing), spacing), state
 
     def _chunks(self, group: PixelGroup, device: torch.device) -> Iterator[PixelGroup]:
         """Split a group into chunks of nearly equal size that fit into the cache or memory."""
@@ -600,18 +601,6 @@ def hard_gate(similarity: Tensor, threshold: Tensor) -> Tensor:
         return hard
     soft = similarity / (similarity + threshold)
     return hard + (soft - soft.detach())
-
-
-def _dilated(layer: nn.Conv2d, x: Tensor, spacing: Sequence[float]) -> Tensor:
-    """Apply a 3x3 convolution to (N, C, H, W) with its taps (down, right) pixels apart.
-
-    Taps between pixels are interpolated bilinearly.
-    """
-    out = x.new_zeros(())
-    for dilation in product(*(range(int(pixels), math.ceil(pixels) + 1) for pixels in spacing)):
-        share = math.prod(1 - abs(a - b) for a, b in zip(dilation, spacing, strict=True))
-        out = out + share * F.conv2d(x, layer.weight, layer.bias, 1, dilation, dilation)
-    return out
 
 
 def _linear_taps(side: int, offsets: Tensor, along: Axis) -> Tensor:

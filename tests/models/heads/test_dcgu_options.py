@@ -11,7 +11,7 @@ import models
 from benchmarks.quality.dcgu import match_percentile
 from models import checkpoints
 from models.common.resize import imresize_to
-from models.heads import dcgu, search
+from models.heads import dcgu, dilation, search
 from models.heads.metasr import MetaSR
 from models.heads.patches import extract_patches
 from pipelines import networks, params
@@ -104,7 +104,8 @@ def test_the_cosine_search_is_trained_on_more_than_one_chunk():
 
 @pytest.mark.parametrize("clip_cell", [True, False])
 @pytest.mark.parametrize("kind", ["metasr", "dcgu"])
-def test_pixels_at_x12_are_those_at_x4_with_the_same_centres(kind, clip_cell):
+def test_pixels_at_x12_are_those_at_x4_with_the_same_centres(kind, clip_cell, monkeypatch):
+    monkeypatch.setattr(dcgu, "degrid", lambda x, spacing: x)
     torch.manual_seed(0)
     square = "bicubic", "square", False, False, "none", "cosine", clip_cell
     head = MetaSR(4, 8, 3, clip_cell) if kind == "metasr" else dcgu.DCGU(4, 8, 9, 4, *square)
@@ -119,10 +120,21 @@ def test_pixels_at_x12_are_those_at_x4_with_the_same_centres(kind, clip_cell):
     assert torch.allclose(wide[..., 1::3], x4) == clip_cell
 
 
+@pytest.mark.parametrize("spacing", [(2, 3), (1, 2), (1.25, 2.5)])
+def test_degridding_keeps_a_cubic_and_removes_the_period_of_the_taps(spacing):
+    y, x = torch.meshgrid(torch.arange(9.0).double(), torch.arange(12.0).double(), indexing="ij")
+    cubic = y**3 - y * x**2
+    grid = sum(
+        (2 * torch.pi * z / n).cos() for z, n in zip((y, x), spacing, strict=True) if n in (2, 3)
+    )
+    error = dilation.degrid((cubic + grid)[None, None], spacing)[0, 0] - cubic
+    assert error[2:-2, 2:-2].abs().max() < 1e-9
+
+
 def test_taps_between_pixels_sample_a_ramp_exactly():
     layer = torch.nn.Conv2d(1, 1, 3).double()
     y, x = torch.meshgrid(*[torch.arange(-3.0, 4).double()] * 2, indexing="ij")
-    dilated = dcgu._dilated(layer, (y + 3 * x)[None, None], (1.25, 2.5))[0, 0, 3, 3]
+    dilated = dilation.dilated(layer, (y + 3 * x)[None, None], (1.25, 2.5))[0, 0, 3, 3]
     assert torch.allclose(dilated, layer((1.25 * y + 7.5 * x)[None, None])[0, 0, 2, 2])
 
 

@@ -61,11 +61,12 @@ class LocalEnsemble(Head):
             for above in (0, 1):
                 for left in (0, 1):
                     index = (band.pixel[:, above, None] * width + columns.pixel[:, left]).flatten()
+                    index = starts + index
                     dy, dx = torch.broadcast_tensors(
                         2 * band.distance[:, above, None], 2 * columns.distance[:, left]
                     )
                     weight = (band.weight[:, above, None] * columns.weight[:, left]).reshape(-1, 1)
-                    queried = tuple(select_rows(code, starts + index) for code in codes)
+                    queried = tuple(select_rows(code, index) for code in codes)
                     colours = colours + weight * self.predict(
                         queried, dy.reshape(-1, 1), dx.reshape(-1, 1), cell
                     )

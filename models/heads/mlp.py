@@ -21,7 +21,7 @@ class MLP(nn.Module):
         super().__init__()
         layers: list[nn.Module] = []
         for size in hidden:
-            layers += [nn.Linear(inputs, size), nn.ReLU()]
+            layers += [nn.Linear(inputs, size), nn.ReLU(inplace=True)]
             inputs = size
         self.layers = nn.Sequential(*layers, nn.Linear(inputs, outputs))
 

@@ -9,6 +9,7 @@ from benchmarks.quality import claims, excerpts
 from pipelines.report.render import forest
 from pipelines.report.render.claims import markdown
 from pipelines.support import checkout
+from pipelines.workspace import creation
 from tests.support.front_door import put
 
 FILES = sorted(claims.RESULTS.glob("*.csv"))
@@ -65,3 +66,12 @@ def test_an_excerpt_is_the_centre_of_the_first_ten_frames(tmp_path):
     assert np.array_equal(vsr.read(tmp_path / "scenes/wide"), clip[:10, 1:9, 10:490])
     with pytest.raises(vsr.VSRError, match="exists"):
         excerpts.main(tmp_path / "footage", tmp_path / "scenes")
+
+
+def test_a_new_workspace_is_the_study_until_it_is_edited(tmp_path):
+    creation.create(tmp_path, creation.params_of(["claims_dcgu_v2"]).text)
+    with pytest.raises(vsr.VSRError, match="run `dvc repro` there"):
+        claims.keep(tmp_path)
+    (tmp_path / "recipes/defaults.yaml").write_text("within_shots: false\n")
+    with pytest.raises(vsr.VSRError, match="differs from the study"):
+        claims.keep(tmp_path)

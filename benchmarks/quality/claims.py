@@ -20,6 +20,7 @@ import pandas as pd
 from benchmarks.quality.diagnose import head, row
 from pipelines import params, results
 from pipelines.params import Params, controls
+from pipelines.params.inheritance import DEFAULTS
 from pipelines.report.analysis import claims, overview, tables
 from pipelines.report.render import forest
 from pipelines.report.render.claims import markdown
@@ -42,8 +43,9 @@ _COLUMNS = ["method", "corpus", "degradation", "protocol", "metric", "clip", "va
 
 @cache
 def _shipped(study: str) -> Params:
-    text = creation.params_of([study]).text
-    return yaml_editor.check(checkout.SHIPPED, {Path("params.yaml"): text})
+    """The parameters of a workspace that `vsr init` makes for the study."""
+    texts = {Path("params.yaml"): creation.params_of([study]).text, DEFAULTS: creation.NEW_DEFAULTS}
+    return yaml_editor.check(checkout.SHIPPED, texts)
 
 
 def keep(workspace: Path) -> Path:

@@ -28,7 +28,7 @@ _RESERVED = (
 )
 """Paths that must not exist yet, because a new workspace would overwrite them."""
 
-_DEFAULTS = (
+NEW_DEFAULTS = (
     "# Keys for all training recipes that do not set them.\n"
     "within_shots: true    # no training sample spans a scene cut of your own footage\n"
 )
@@ -60,7 +60,7 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
             "choose another folder, or if it is a workspace, run `vsr add` or `vsr migrate` in it."
         )
     texts = {**templates.files(root), **(replaced or {}), Path("params.yaml"): params}
-    texts |= {DEFAULTS: _DEFAULTS, **schemas.files()}
+    texts |= {DEFAULTS: NEW_DEFAULTS, **schemas.files()}
     with ExitStack() as undo:
         for path in dict.fromkeys(
             place for file in (*texts, Path(".git")) for place in _from_top(root / file)

@@ -20,6 +20,7 @@ from typing import Any
 import yaml
 
 from pipelines import params
+from pipelines.params.inheritance import DEFAULTS
 from pipelines.support.atomic import temporary_path
 from pipelines.support.errors import VSRError
 
@@ -141,6 +142,10 @@ def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
             Path(folder, file).write_text(
                 texts.get(file) or (root / file).read_text(encoding="utf-8"), encoding="utf-8"
             )
+        if DEFAULTS in texts:
+            Path(folder, DEFAULTS).write_text(texts[DEFAULTS], encoding="utf-8")
+        elif (root / DEFAULTS).is_file():
+            Path(folder, DEFAULTS).write_bytes((root / DEFAULTS).read_bytes())
         return params.load(Path(folder, "params.yaml"))
 
 

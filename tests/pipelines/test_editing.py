@@ -9,7 +9,7 @@ import yaml
 from dvc.utils.serialize import parse_yaml
 
 from pipelines import params
-from pipelines.workspace import yaml_editor
+from pipelines.workspace import creation, yaml_editor
 
 TEXT = """\
 # recipes
@@ -127,3 +127,8 @@ def test_values_of_the_shipped_files_can_be_set_and_all_comments_stay(file):
     assert yaml.load(edited, yaml.CSafeLoader) == wanted
     assert edited.count("#") == text.count("#")
     assert edited.count("\n") < 1.05 * text.count("\n")
+
+
+def test_a_check_sees_the_defaults_of_the_workspace(tmp_path):
+    creation.create(tmp_path, creation.params_of(["starter"]).text)
+    assert yaml_editor.check(tmp_path, {}).methods == params.load(tmp_path / "params.yaml").methods

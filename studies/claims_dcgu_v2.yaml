@@ -56,6 +56,7 @@ claims:                           # each is judged on the clips of all tested co
   dcgu2_over_lte_x8: {title: DCGU beats LTE at ×8, with: [dcgu2_full_1, dcgu2_full_2, dcgu2_full_3], without: [dcgu2_lte_1, dcgu2_lte_2, dcgu2_lte_3],
                       degradation: bi_x8, metric: psnr, margin: 0.05, published: {with: 27.46, without: 27.20, source: Table 3}}
   dcgu2_search: {title: DCGU's search beats a square window, with: [dcgu2_full_1, dcgu2_full_2, dcgu2_full_3], without: [dcgu2_square_1, dcgu2_square_2, dcgu2_square_3],
-                 degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.27, source: Table 5}}
+                 degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.27, source: Table 5},
+                 note: "The control lacks the local and global search, their gate and the range filter"}
   dcgu2_context: {title: DCGU's context beats bicubic upsampling, with: [dcgu2_full_1, dcgu2_full_2, dcgu2_full_3], without: [dcgu2_bicubic_1, dcgu2_bicubic_2, dcgu2_bicubic_3],
                   degradation: bi_x4, metric: psnr, margin: 0.05, published: {with: 32.57, without: 32.21, source: Table 4}}

@@ -7,7 +7,6 @@ import pytest
 import vsr
 from benchmarks.quality import claims, excerpts
 from pipelines.report.render import forest
-from pipelines.report.render.claims import markdown
 from pipelines.support import checkout
 from pipelines.workspace import creation
 from tests.support.front_door import put
@@ -19,7 +18,7 @@ SYSTEMS = ("DCGU", "DAP", "Ada-VSR", "RDG", "SEEM", "SDATC", "STAR")
 def test_the_table_and_the_plot_are_drawn_from_the_scores():
     found = claims.kept()
     assert found and all(finding.effect and finding.seeds == 3 for finding in found)
-    assert claims.TABLE.search(claims.PAGE.read_text())[0] == markdown(found)
+    assert claims.TABLE.search(claims.PAGE.read_text())[0] == claims.table(found)
     assert claims.PLOT.read_text() == forest.standalone(forest.plot(found))
 
 

@@ -159,6 +159,11 @@ def kept() -> list[claims.Finding]:
     return [finding for file in _files() for finding in findings(file)]
 
 
+def table(found: Sequence[claims.Finding]) -> str:
+    """The manual's table. Its footnotes omit the usual seeds and clips, which the page states."""
+    return markdown(found).replace(" 3 seeds; 16 clips of vid4 and scenes under", " under")
+
+
 def _print_by_corpus(file: Path) -> None:
     """Print a row for each claim on each corpus, with the scores of both sides and the baseline."""
     rows = pd.read_csv(file, dtype={"clip": str}).dropna()
@@ -179,7 +184,7 @@ def main(workspaces: Sequence[Path]) -> None:
         print(f"Wrote {keep(workspace)}.")
     found = kept()
     page = PAGE.read_text(encoding="utf-8")
-    PAGE.write_text(TABLE.sub(lambda _: markdown(found), page), encoding="utf-8")
+    PAGE.write_text(TABLE.sub(lambda _: table(found), page), encoding="utf-8")
     if plot := forest.plot(found):
         PLOT.write_text(forest.standalone(plot), encoding="utf-8")
     head("claim", "corpus", "with", "without", "baseline", *claims.COLUMNS[3:])

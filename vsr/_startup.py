@@ -45,6 +45,7 @@ def in_workspace() -> None:
         from pipelines.runtime.dvc import hook
 
         hook.prepare(root, words)
+        hook.guard_transfers(root, words)
         if "repro" in words and not any(map(_shadows, sys.path)):  # a fork would keep that folder
             _fork_stages()
     except KeyboardInterrupt:  # Python would call it a fatal error of its start

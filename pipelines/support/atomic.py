@@ -7,8 +7,10 @@ import os
 import shutil
 import urllib.parse
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
+
+from pipelines.support.system import POSIX
 
 MAX_NAME_BYTES = 200
 """Maximum length of a file name. File systems allow 255 bytes, and temporary names are longer."""
@@ -32,14 +34,35 @@ def temporary_path(path: Path, suffix: str) -> Path:
     return path.with_name(f".{shorten(path.name, path.name)}{suffix}")
 
 
-def write(path: Path, data: bytes) -> None:
-    """Write a file atomically, replacing any older one. Only one process may write it at a time."""
+def write(path: Path, data: bytes, durable: bool = True) -> None:
+    """Write a file atomically, replacing any older one. Only one process may write it at a time.
+
+    Without `durable`, a power cut may damage it. That suits files which are checked before use.
+    """
     partial = temporary_path(path, ".partial")
     try:
         partial.write_bytes(data)
-        os.replace(partial, path)
+        (replace if durable else os.replace)(partial, path)
     finally:
         partial.unlink(missing_ok=True)
+
+
+def replace(source: Path, target: Path) -> None:
+    """Rename a file or folder once its bytes are on the disk, so that it survives a power cut."""
+    for path in [*source.rglob("*"), source] if source.is_dir() else [source]:
+        _sync(path)
+    os.replace(source, target)
+    _sync(target.parent)
+
+
+def _sync(path: Path) -> None:
+    # Windows and some network file systems cannot sync a folder.
+    with suppress(OSError) if not path.is_file() else nullcontext():
+        descriptor = os.open(path, os.O_RDONLY if POSIX else os.O_RDWR)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
 
 
 _RECORD = ".made_from"
@@ -77,11 +100,11 @@ def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
     record.unlink(missing_ok=True)
     if in_place:
         for file in sorted(building.iterdir()):
-            os.replace(file, path / file.name)
+            replace(file, path / file.name)
         building.rmdir()
     else:
         shutil.rmtree(path, ignore_errors=True)
-        os.replace(building, path)
+        replace(building, path)
 
 
 def _cannot_be_replaced(path: Path) -> bool:

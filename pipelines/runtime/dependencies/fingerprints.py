@@ -256,7 +256,7 @@ def write(root: Path) -> list[Path]:
         for path in changed:
             if path in wanted:
                 (root / path).parent.mkdir(parents=True, exist_ok=True)
-                atomic.write(root / path, wanted[path])
+                atomic.write(root / path, wanted[path], durable=False)
             else:
                 (root / path).unlink()
         imports.remember(root / _ANALYSES)

@@ -29,3 +29,19 @@ def prepare(root: Path, words: Sequence[str]) -> None:
         skips = ingests and given & {"-s", "-sf", "-fs", "--single-item", "--downstream"}
         if skips or given & {"status", "commit", "--dry"}:
             sources.record(root, loaded, loaded.corpora)
+
+
+def guard_transfers(root: Path, words: Sequence[str]) -> None:
+    """Keep the command line `words` from downloading or uploading a damaged file.
+
+    Errors of the stages and of the remote are left to DVC, which meets them again.
+    """
+    if not {"pull", "fetch", "--pull", "push"}.intersection(words) or {"-h", "--help"} & {*words}:
+        return
+    from pipelines.runtime.dvc import remote
+
+    if "push" not in words:
+        remote.require_verification(root)
+    elif not {"exp", "experiments"}.intersection(words):
+        with suppress(VSRError):
+            remote.check_push(root, words[words.index("push") + 1 :])

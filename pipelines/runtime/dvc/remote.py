@@ -8,19 +8,22 @@ falls back on those two commands.
 from __future__ import annotations
 
 import hashlib
+import logging
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import chdir, closing, contextmanager, suppress
+from functools import partial
 from graphlib import TopologicalSorter
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import yaml
 
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dvc import sources
+from pipelines.runtime.dvc.cache import Cache, remote_error, retry
 from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_graph import REFRESHED, StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
@@ -32,6 +35,8 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:
     from dvc.repo import Repo
     from dvc.stage import PipelineStage
+
+log = logging.getLogger(__name__)
 
 WITHOUT_FRAMES = ("start", "join", "adopt", "train", "score", "measure", "report")
 """The kinds of stages whose outputs are weights, scores and the report."""
@@ -67,7 +72,7 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
     with _pulling, chdir(root), _opened(root) as repo, repo.lock, cached_params():
         if first:
             with suppress(RunCacheNotSupported):  # as for a remote on HTTP; dvc.lock still serves
-                repo.stage_cache.pull(None)
+                retry(partial(_pull_run_cache, repo))
         known = {getattr(each, "name", None) or each.addressing: each for each in repo.index.stages}
         restored = []
         for name in order:
@@ -76,7 +81,6 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
             if not known[name].changed():
                 left.remove(name)
                 continue
-            _forget_folders(repo)
             if _pull_locked(repo, known[name]) or _pull_cached(repo, known[name]):
                 print(f"[{name}] downloaded", flush=True)
                 left.remove(name)
@@ -87,15 +91,18 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
     return set(order) - left
 
 
+def _pull_run_cache(repo: Repo) -> None:
+    """Download the run cache. DVC only logs an entry that fails, and its stage would run again."""
+    for key, name in repo.stage_cache.pull(None):
+        if not Path(repo.stage_cache.cache_dir, key[:2], key, name).is_file():
+            raise ConnectionError("the download of the run cache broke off")
+
+
 def _pull_locked(repo: Repo, stage: PipelineStage) -> bool:
     """Download the outputs that dvc.lock records, if the stage's inputs are the recorded ones."""
-    from dvc.exceptions import CollectCacheError
-
     if stage.changed_stage() or stage.changed_deps(allow_missing=True):
         return False
-    with suppress(CollectCacheError):
-        _download(repo, stage)
-    if not stage.outs_cached():
+    if not _download(repo, stage):
         return False
     stage.checkout(force=bool(stage.cmd))  # a user's edits of `dvc add`ed files stay
     return True
@@ -104,14 +111,19 @@ def _pull_locked(repo: Repo, stage: PipelineStage) -> bool:
 def _pull_cached(repo: Repo, stage: PipelineStage) -> bool:
     """Download the outputs that the run cache has for the stage's inputs, if any."""
     from dvc.exceptions import ConfirmRemoveError
-    from dvc.stage.cache import RunCacheNotFoundError
+    from dvc.stage.cache import _can_hash
 
-    if not stage.cmd or not all(dep.exists for dep in stage.deps):
+    if not all(dep.exists for dep in stage.deps) or not _can_hash(stage):
         return False
-    with suppress(RunCacheNotFoundError, ConfirmRemoveError):  # `dvc repro` replaces edited outputs
-        repo.stage_cache.restore(stage, pull=True)
-        stage.save()
-        return True
+    stage.save_deps()
+    if not (entry := repo.stage_cache._load(stage)):
+        return False
+    cached = repo.stage_cache._create_stage(entry, wdir=stage.wdir)
+    with suppress(ConfirmRemoveError):  # `dvc repro` replaces edited outputs
+        if _download(repo, cached):
+            cached.checkout()
+            stage.save()
+            return True
     return False
 
 
@@ -122,10 +134,96 @@ def _forget_folders(repo: Repo) -> None:
     get_index(repo.cloud.get_remote_odb()).clear()
 
 
-def _download(repo: Repo, stage: PipelineStage) -> None:
-    for objects in stage.get_used_objs().values():
-        if repo.cloud.pull(objects).failed:
-            raise ConnectionError(f"the download of {stage.addressing} broke off")
+def _download(repo: Repo, stage: PipelineStage) -> bool:
+    """Download a stage's outputs into the cache. Returns False only if the remote lacks some."""
+    from dvc.exceptions import CollectCacheError
+
+    if stage.cmd:
+        cache = Cache(repo)
+        if not all(cache.fetch_output(md5) for md5 in _outputs(stage).values()):
+            return False
+    else:  # `dvc add`ed files may have the hashes of DVC 2
+        with suppress(CollectCacheError):
+            for objects in stage.get_used_objs().values():
+                retry(partial(_transfer, repo.cloud.pull, objects, stage))
+    return bool(stage.outs_cached())
+
+
+def _transfer(move: Callable[[object], Any], objects: object, stage: PipelineStage) -> None:
+    if move(objects).failed:
+        raise ConnectionError(f"the transfer of {stage.addressing} broke off")
+
+
+def _outputs(stage: PipelineStage) -> dict[Path, str]:
+    """The MD5 that dvc.lock records for each cached output of a stage."""
+    return {
+        Path(out.fs_path): out.hash_info.value
+        for out in stage.outs
+        if out.use_cache and out.hash_info.name == "md5" and out.hash_info.value
+    }
+
+
+def require_verification(root: Path) -> None:
+    """Set DVC's option `verify` for each remote that does not state it.
+
+    Without it, `dvc pull` stores a download that broke off under the MD5 of the whole file. The
+    option goes beside the remote's address, so that a commit also protects the other clones.
+    """
+    from dvc.config import Config, ConfigError
+
+    with suppress(ConfigError):  # DVC reports it
+        config = Config(str(root / ".dvc"))
+        for name in _unverified(config):
+            shared = name in config.read("repo")["remote"]
+            with config.edit("repo" if shared else "local") as edited:
+                edited["remote"].setdefault(name, {})["verify"] = "true"
+            if shared:
+                log.warning(
+                    "the remote %s now has `verify = true`, so that DVC checks its downloads: "
+                    "commit .dvc/config.",
+                    name,
+                )
+
+
+def _unverified(config: Any) -> list[str]:
+    """The remotes of a DVC configuration that could state `verify`, and do not."""
+    return [
+        name
+        for name, options in config.read()["remote"].items()
+        if "verify" not in options and not options["url"].startswith("hdfs:")
+    ]
+
+
+def check_push(root: Path, words: Sequence[str]) -> None:
+    """Repair or remove the damaged files of the cache that `dvc push WORDS` would upload.
+
+    Raises:
+        VSRError: DVC cannot read the stages, or the remote does not answer.
+    """
+    from dvc.cli.parser import get_main_parser
+
+    with _opened(root) as repo:
+        given, _ = get_main_parser().parse_known_args(["push", *words])
+        options = ("all_branches", "all_tags", "all_commits", "with_deps", "recursive", "remote")
+        with chdir(Path.cwd() if Path.cwd().is_relative_to(root) else root):  # as under `--cd`
+            used = repo.used_objs(
+                given.targets, force=True, **{name: getattr(given, name) for name in options}
+            )
+        new = repo.cloud.status(used.get(None, ()), remote=given.remote).new
+        _repair_cache(repo, new, repo.index.stages)
+
+
+def _repair_cache(repo: Repo, objects: Iterable[Any], stages: Iterable[PipelineStage]) -> set[Path]:
+    """Replace damaged `objects` of the cache by the stages' outputs; return those that are lost."""
+    cache = Cache(repo, pull=False)
+    damaged = {each.value for each in objects if each.name == "md5" and not cache.check(each.value)}
+    return {
+        path
+        for stage in (stages if damaged else ())
+        for output, whole in _outputs(stage).items()
+        for path, md5 in (cache.files(output, whole) or {output: whole}).items()
+        if md5 in damaged and not cache.add(path, md5)
+    }
 
 
 def pull_results(root: Path) -> list[str]:
@@ -138,7 +236,8 @@ def pull_results(root: Path) -> list[str]:
         finished = lockfile.read(root).keys() & graph.needs.keys()
     stages = sorted(name for name in finished if kind(name) in WITHOUT_FRAMES)
     if stages:
-        _dvc(root, "pull", "--force", *stages)
+        with chdir(root), _opened(root) as repo:
+            retry(partial(repo.pull, stages, force=True))
     return stages
 
 
@@ -148,20 +247,19 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
     It comes from DVC's cache or remote. Returns False if neither has it, or if the corpus was not
     ingested from this `source`.
     """
-    import dvc.api
-    from dvc.exceptions import DvcException
-
     file = sources.checksum_file(corpus)
     entry = lockfile.read(root).get(f"ingest@{corpus}", {})
     md5 = lockfile.by_path(entry, "deps").get(file.as_posix(), {}).get("md5")
     same = any(value.get("source") == source for _, _, value in lockfile.values(entry))
     data = (root / file).read_bytes() if (root / file).is_file() else b""
     if not same or hashlib.md5(data, usedforsecurity=False).hexdigest() != md5:
-        (root / file).unlink(missing_ok=True)  # DVC would read it instead of its cache
+        (root / file).unlink(missing_ok=True)
         if not (same and md5):
             return False
-        with _translated(), suppress(FileNotFoundError, DvcException):
-            sources.write(root, corpus, dvc.api.read(file.as_posix(), repo=str(root), mode="rb"))
+        with _opened(root) as repo:
+            cache = Cache(repo)
+            if cache.fetch([str(md5)]):
+                sources.write(root, corpus, cache.path(str(md5)).read_bytes())
     if (root / file).is_file():
         print(f"{source} is not on this machine, so {corpus} stays as it was ingested.", flush=True)
     return (root / file).is_file()
@@ -182,6 +280,8 @@ def uploading(root: Path) -> Iterator[Callable[[str], None]]:
     uploads = _Uploads(root)
     with repeating(uploads.attempt, _UPLOAD_SECONDS):
         yield uploads.waiting.append
+    if uploads.error:  # the block may have ended right after the first failure
+        uploads.attempt()
     if uploads.error:
         raise uploads.error
 
@@ -217,43 +317,47 @@ class _Uploads:
         stage = repo.stage.get_target(str(self._root / target))
         _forget_folders(repo)
         for objects in stage.get_used_objs().values():
-            if repo.cloud.push(objects).failed:
-                raise ConnectionError(f"the upload of {name} broke off")
+            if lost := _repair_cache(repo, objects, [stage]):
+                raise VSRError(
+                    f"{min(lost)} is damaged, and so is its copy in DVC's cache: run "
+                    "`vsr doctor --verify`."
+                )
+            _transfer(repo.cloud.push, objects, stage)
         outputs = {out.def_path: out.hash_info.value for out in stage.outs}
         store = repo.cloud.get_remote_odb(hash_name="md5-dos2unix")  # where DVC keeps `runs`
         for file in self._runs.glob("*/*/[!.]*"):
             if file not in self._outputs:
-                entry = yaml.load(file.read_bytes(), yaml.CSafeLoader)
-                self._outputs[file] = {out["path"]: out.get("md5") for out in entry["outs"]}
-            if self._outputs[file] == outputs:
+                self._outputs[file] = _recorded_outputs(file)
+            if outputs and self._outputs[file] == outputs:
                 store.fs.put_file(str(file), store.fs.join(store.path, *file.parts[-4:]))
+
+
+def _recorded_outputs(file: Path) -> dict[str, str]:
+    """The MD5 of each output in an entry of the run cache; none if a power cut has damaged it."""
+    try:
+        entry = yaml.load(file.read_bytes(), yaml.CSafeLoader)
+        return {out["path"]: out.get("md5") for out in entry["outs"]}
+    except (yaml.YAMLError, TypeError, KeyError):
+        return {}
 
 
 @contextmanager
 def _opened(root: Path) -> Iterator[Repo]:
+    from dvc.config import Config
     from dvc.repo import Repo
 
-    with _translated(), Repo(str(root), _wait_for_lock=True) as repo:
-        yield repo
-
-
-@contextmanager
-def _translated() -> Iterator[None]:
     try:
-        yield
+        remotes = {name: {"verify": True} for name in _unverified(Config(str(root / ".dvc")))}
+        with Repo(str(root), config={"remote": remotes}, _wait_for_lock=True) as repo:
+            yield repo
+    except VSRError:
+        raise
     except Exception as error:  # each kind of remote has errors of its own
-        raise _failed(str(error) or type(error).__name__) from error
+        raise remote_error(error) from error
 
 
 def _dvc(root: Path, *words: str) -> None:
     command = [sys.executable, "-P", "-m", "dvc", "--wait-for-lock", *words]
     process = subprocess.run(command, cwd=root, capture_output=True, text=True)
     if process.returncode:
-        raise _failed(process.stderr.replace("ERROR: ", ""))
-
-
-def _failed(reason: str) -> VSRError:
-    return VSRError(
-        f"the DVC remote cannot be used ({' '.join(reason.split())[:300]}): check its address and "
-        "keys, and run the same command again."
-    )
+        raise remote_error(process.stderr.replace("ERROR: ", ""))

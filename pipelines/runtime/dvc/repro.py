@@ -158,6 +158,8 @@ def repro(
             data_checks.check(root, loaded, todo)
         if known and not skip_missing and not _are_ready(root, todo):
             return False
+        if not known:
+            remote.require_verification(root)
         if not pull and has_remote:
             print(
                 "A DVC remote is configured: "

@@ -113,7 +113,7 @@ class _Count:
         if time.monotonic() - self._noted >= _COUNT_SECONDS:
             # A full disk or a lost driver is reported when the clip's results are written.
             with suppress(OSError, VSRError):
-                self._driver.call(write, self._path, str(self._frames).encode())
+                self._driver.call(write, self._path, str(self._frames).encode(), durable=False)
             self._noted = time.monotonic()
 
 

@@ -66,6 +66,7 @@ demo-all: $(READY)
 test: $(READY)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
+	$(BIN)/lint-imports --no-cache --no-logo
 	$(MAKE) --no-print-directory --jobs 2 types tests
 
 types:

@@ -18,14 +18,13 @@ import torch
 
 from models.common.resize import imresize
 from models.common.warp import flow_warp
-from pipelines import params, weights
-from pipelines.clips import parallax
-from pipelines.clips.images import read_picture
+from pipelines import params, synthetic, weights
 from pipelines.clips.readers import frame_files
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.metrics import luma
 from pipelines.priors import flows
 from pipelines.support.errors import VSRError
+from pipelines.video.images import read_picture
 
 FRAMES = 3
 SCALE = 4
@@ -75,15 +74,15 @@ def main() -> dict[str, float]:
 def _exact(root: Path, raft: bool) -> dict[str, float]:
     corpus = params.Parallax(
         kind="parallax",
-        source="pipelines/clips/parallax",
+        source="data/code/parallax.json",
         seed=0,
         height=216,
         width=384,
         frames=FRAMES,
         clips={"test": 4},
     )
-    names = [name for name, _ in parallax.clips(corpus)]
-    rendered = {name: list(parallax.render(corpus, name)) for name in names}
+    names = [name for name, _ in synthetic.clips(corpus)]
+    rendered = {name: list(synthetic.render(corpus, name)) for name in names}
     hr = _store(
         root / "hr", {name: [{"rgb": frame["rgb"]} for frame in rendered[name]] for name in names}
     )

@@ -1,5 +1,5 @@
 """Everything between footage and results. Programs and notebooks use it through `import vsr`."""
 
-from pipelines import moved
+from pipelines.compat import moved
 
 moved.install()

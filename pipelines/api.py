@@ -14,24 +14,24 @@ import pandas as pd
 
 from pipelines import params
 from pipelines import results as stored
-from pipelines.clips.images import to_uint8
 from pipelines.clips.media import Reading, open_source
 from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
-from pipelines.footage import degrade_command, restore_command, score_command
-from pipelines.footage import model as loading
-from pipelines.footage.degrade_command import steps_of
-from pipelines.footage.estimate import announce
-from pipelines.footage.folders import say
-from pipelines.footage.guidance import InMemory
-from pipelines.footage.journal import Comparison
-from pipelines.footage.model import Model
-from pipelines.footage.options import FileOptions, Options
-from pipelines.footage.restorer import Restorer
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
 from pipelines.support.arguments import converting
 from pipelines.support.errors import VSRError
+from pipelines.tools.footage import degrade_command, restore_command, score_command
+from pipelines.tools.footage import model as loading
+from pipelines.tools.footage.degrade_command import steps_of
+from pipelines.tools.footage.estimate import announce
+from pipelines.tools.footage.folders import say
+from pipelines.tools.footage.guidance import InMemory
+from pipelines.tools.footage.journal import Comparison
+from pipelines.tools.footage.model import Model
+from pipelines.tools.footage.options import FileOptions, Options
+from pipelines.tools.footage.restorer import Restorer
+from pipelines.video.images import to_uint8
 
 __all__ = [
     "FileOptions",

@@ -10,8 +10,8 @@ import sys
 from argparse import Namespace
 from functools import partial
 
-from pipelines import params
-from pipelines.clips import gbuffers, parallax, readers
+from pipelines import params, synthetic
+from pipelines.clips import gbuffers, readers
 from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
 from pipelines.priors import motion_vectors
@@ -47,7 +47,7 @@ def ingest(arguments: Namespace) -> None:
         "lr": (data("lr", name, params.RENDERED), ["rgb"]),
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
     }
-    scales = parallax.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
+    scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
     with placement.placed(placement.reading(lengths(hr_clips))) as place:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}

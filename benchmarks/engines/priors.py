@@ -11,8 +11,7 @@ import torch
 from torchvision.models import optical_flow
 
 from benchmarks.support.timing import best
-from pipelines import params, weights
-from pipelines.clips import parallax
+from pipelines import params, synthetic, weights
 from pipelines.priors.flows import Flows
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError
@@ -36,14 +35,14 @@ def main() -> dict[str, float]:
     height, width = SIZE
     corpus = params.Parallax(
         kind="parallax",
-        source="pipelines/clips/parallax",
+        source="data/code/parallax.json",
         seed=0,
         height=height,
         width=width,
         frames=FRAMES,
         clips={"test": 1},
     )
-    frames = [frame["rgb"] for frame in parallax.render(corpus, parallax.clips(corpus)[0][0])]
+    frames = [frame["rgb"] for frame in synthetic.render(corpus, synthetic.clips(corpus)[0][0])]
     worker = Flows(
         params.Raft(backend="raft", weights="raft_small", updates=12, enlarge=1, batch=4), "cpu"
     )

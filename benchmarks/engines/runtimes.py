@@ -36,10 +36,10 @@ from models.native import routine
 from models.native.recycling import recycling
 from pipelines import weights
 from pipelines.clips.levels import to_frame
-from pipelines.exporting import calls, engines
-from pipelines.exporting.export import write
 from pipelines.restoring.speed import PLAIN, accelerate
 from pipelines.support.errors import VSRError
+from pipelines.tools.exporting import calls, engines
+from pipelines.tools.exporting.export import write
 
 NETWORKS: dict[str, tuple[str, dict[str, str]]] = {
     "safmn": ("safmn_x4.pth", {"variant": "ntire", "base": "bilinear"}),

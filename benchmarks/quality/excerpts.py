@@ -9,10 +9,10 @@ import argparse
 from pathlib import Path
 
 from benchmarks.support import footage
-from pipelines.clips.images import write_png
 from pipelines.clips.media import open_source
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
+from pipelines.video.images import write_png
 
 FRAMES = 10
 LARGEST = (360, 480)

@@ -19,14 +19,13 @@ from torch import Tensor
 from benchmarks.support.options import frame_size
 from models.backbones.online import OnlineNetwork, State
 from models.common.resize import imresize_to
-from pipelines import networks, weights
-from pipelines.clips import parallax
+from pipelines import networks, synthetic, weights
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.clips.parallax.images import LENS, atlas, image
 from pipelines.metrics import psnr
 from pipelines.params import Parallax, Rendered
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
+from pipelines.synthetic.images import LENS, atlas, image
 
 SCALE = 4
 COMPARED = (9, 10, 11)
@@ -140,7 +139,7 @@ def _stream(network: OnlineNetwork, seen: Iterator[tuple[Tensor, Buffers]]) -> I
 
 def _rendered(spec: Parallax, clip: str, priors: Sequence[str]) -> Iterator[tuple[Tensor, Buffers]]:
     """Render LR frames (1, 3, h, w) and their buffers."""
-    for frame in parallax.rendered(spec, clip):
+    for frame in synthetic.rendered(spec, clip):
         buffers = {
             name: torch.from_numpy(kinds.planes(kinds.get(name), frame))[None] for name in priors
         }
@@ -149,8 +148,8 @@ def _rendered(spec: Parallax, clip: str, priors: Sequence[str]) -> Iterator[tupl
 
 def _hr(spec: Parallax, clip: str, t: int) -> np.ndarray:
     """Render one HR frame, the same as `parallax.render` does, without its buffers."""
-    scene = parallax.scene(spec, clip)
-    rgb, _ = image(scene, scene.view(t / parallax.FPS), atlas(scene, spec.seed), LENS)
+    scene = synthetic.scene(spec, clip)
+    rgb, _ = image(scene, scene.view(t / synthetic.FPS), atlas(scene, spec.seed), LENS)
     return rgb.astype(np.float64)
 
 

@@ -26,13 +26,12 @@ from models import Network
 from models.common import registry
 from models.common.interpolation import interpolate_frames
 from models.common.zero_init import zero_init
-from pipelines import api
-from pipelines.clips import parallax
+from pipelines import api, synthetic
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.footage import guidance
 from pipelines.params import Adaptation, Parallax, Rendered
 from pipelines.priors import computed
 from pipelines.report.analysis import statistics, tables
+from pipelines.tools.footage import guidance
 
 
 @dataclass(frozen=True)
@@ -191,10 +190,10 @@ def rendered_cases(weights: str, scenes: int, frames: int) -> Iterator[tuple[Cas
     sizes = {"height": 216, "width": 384, "frames": frames, "rendered": Rendered(scale=4)}
     spec = Parallax(kind="parallax", source="", seed=7, clips={"test": scenes}, **sizes)
     kinds = api.load(weights, device="cpu").network.priors
-    for name, _ in parallax.clips(spec):
-        rendered = list(parallax.rendered(spec, name))
+    for name, _ in synthetic.clips(spec):
+        rendered = list(synthetic.rendered(spec, name))
         lr = np.stack([frame["rgb"] for frame in rendered])
-        truth = np.stack([frame["rgb"] for frame in parallax.render(spec, name)])
+        truth = np.stack([frame["rgb"] for frame in synthetic.render(spec, name)])
         yield (
             Case(weights, lr, _stacked(computed.by_kind(rendered, kinds)), truth.shape[1:3]),
             truth,

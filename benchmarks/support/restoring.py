@@ -22,20 +22,19 @@ levels; about that of trained networks.
 def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
     """LR frames (height, width, 3) uint8 of a clip of the corpus `parallax`, rendered at this size."""
     # Imported here, because `benchmarks.gpu` also runs where the packages for this are missing.
-    from pipelines import params
-    from pipelines.clips import parallax
+    from pipelines import params, synthetic
 
     corpus = params.Parallax(
         kind="parallax",
-        source="pipelines/clips/parallax",
+        source="data/code/parallax.json",
         seed=0,
         height=height,
         width=width,
         frames=frames,
         clips={"test": 1},
     )
-    ((name, _),) = parallax.clips(corpus)
-    return [frame["rgb"] for frame in islice(parallax.render(corpus, name), frames)]
+    ((name, _),) = synthetic.clips(corpus)
+    return [frame["rgb"] for frame in islice(synthetic.render(corpus, name), frames)]
 
 
 def texture(frames: int, height: int, width: int) -> list[np.ndarray]:

@@ -15,7 +15,7 @@ from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines.clips.media import Footage
-    from pipelines.diagnosis.diagnose import Diagnosis
+    from pipelines.tools.diagnosis.diagnose import Diagnosis
 
 Clips = Annotated[
     list[Path],
@@ -57,7 +57,7 @@ def diagnose(
     """
     prepare_process()
     from pipelines import params
-    from pipelines.diagnosis import recipe as recipes
+    from pipelines.tools.diagnosis import recipe as recipes
 
     _check_picture(picture)
     if recipe is not None:
@@ -76,7 +76,7 @@ def diagnose(
     else:
         typer.echo("\n\n".join(_lines(diagnosis) for diagnosis in diagnoses.values()))
     if picture is not None:
-        from pipelines.diagnosis.picture import draw
+        from pipelines.tools.diagnosis.picture import draw
 
         draw(picture, next(iter(diagnoses.values())))
     if recipe is not None:
@@ -86,9 +86,9 @@ def diagnose(
 def _add_recipe(name: str, diagnoses: list[Diagnosis], scale: int) -> str:
     """Add a diagnosed recipe and a suite of pretrained networks; return a message for the user."""
     from pipelines import params, results
-    from pipelines.diagnosis import recipe
-    from pipelines.diagnosis.candidates import candidates
-    from pipelines.report.analysis import pick as picking
+    from pipelines.tools.diagnosis import pick as picking
+    from pipelines.tools.diagnosis import recipe
+    from pipelines.tools.diagnosis.candidates import candidates
 
     root = params.workspace()
     loaded = params.load()
@@ -115,7 +115,7 @@ def _check_picture(path: Path | None) -> None:
 def _opened(clips: list[Path]) -> dict[str, Footage]:
     """Open the clips at these paths, keyed by clip name. Single images are rejected."""
     from pipelines.clips import media
-    from pipelines.clips.images import PICTURES
+    from pipelines.video.images import PICTURES
 
     opened: dict[str, Footage] = {}
     for path in clips:
@@ -139,8 +139,8 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
 
 def _diagnosed(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
     """Diagnose each clip while showing progress; return the diagnoses by clip name."""
-    from pipelines.diagnosis.diagnose import diagnose as look
     from pipelines.support.progress import Progress
+    from pipelines.tools.diagnosis.diagnose import diagnose as look
 
     diagnoses = {}
     with Progress("diagnose", len(opened), sum(clip.count for clip in opened.values())) as progress:
@@ -152,7 +152,7 @@ def _diagnosed(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
 
 def _lines(diagnosis: Diagnosis) -> str:
     """Format a diagnosis for the terminal: the clip's name, then aligned labels and values."""
-    from pipelines.diagnosis.words import rows
+    from pipelines.tools.diagnosis.words import rows
 
     table = rows(diagnosis)
     width = max(len(label) for label, _ in table)
@@ -182,7 +182,7 @@ def pick(
     """
     prepare_process()
     from pipelines import params, results
-    from pipelines.report.analysis import pick as picking
+    from pipelines.tools.diagnosis import pick as picking
 
     _check_picture(picture)
     loaded = params.load()
@@ -202,7 +202,7 @@ def pick(
     if not as_json:
         typer.echo(answer.text())
     if picture is not None:
-        from pipelines.footage import trial
+        from pipelines.tools.footage import trial
 
         ranked = [entry.method for entry in answer.found[0].ranked]
         trials = trial.compare(picture, opened[diagnosis.name], diagnosis, ranked, scale)

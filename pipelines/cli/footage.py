@@ -58,7 +58,7 @@ def degrade(
     The output is PNG frames, or a video if DST is named like one (.mkv is lossless, .mp4 is not).
     """
     prepare_process()
-    from pipelines.footage.degrade_command import degrade_files, preview_file
+    from pipelines.tools.footage.degrade_command import degrade_files, preview_file
 
     (preview_file if preview else degrade_files)(
         source, destination, recipe, exclude=exclude, raw=raw

@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     import numpy as np
     from _typeshed import WriteableBuffer
 
-    from pipelines.clips.video.stream import Header
-    from pipelines.footage.model import Model
-    from pipelines.footage.options import FileOptions
     from pipelines.restoring.live import Lookahead
+    from pipelines.tools.footage.model import Model
+    from pipelines.tools.footage.options import FileOptions
+    from pipelines.video.stream import Header
 
 STREAM = Path("-")
 BROKEN_PIPE = 141
@@ -54,15 +54,15 @@ def restore(model: Model, options: FileOptions) -> None:
         VSRError: the stream cannot be read or is truncated; complete frames are restored first.
         SystemExit: the reader of standard output has closed the pipe.
     """
-    from pipelines.clips import video
-    from pipelines.clips.media.finishing import Finish, tap
-    from pipelines.footage import guidance
-    from pipelines.footage.estimate import announce
-    from pipelines.footage.pieces import Pieces, chosen_passes, restarts
+    from pipelines import video
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.passes import is_recurrent
     from pipelines.restoring.restore import TooLarge
     from pipelines.restoring.sizes import Wanted
+    from pipelines.tools.footage import guidance
+    from pipelines.tools.footage.estimate import announce
+    from pipelines.tools.footage.finishing import Finish, tap
+    from pipelines.tools.footage.pieces import Pieces, chosen_passes, restarts
 
     network = model.network
     raw = options.raw
@@ -123,13 +123,13 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
         VSRError: SRC cannot be restored, or has several clips or transparency.
         SystemExit: the reader of standard output has closed the pipe.
     """
-    from pipelines.clips.media.piping import stream_format
-    from pipelines.footage.estimate import announce
-    from pipelines.footage.folders import say
-    from pipelines.footage.inputs import open_lr
-    from pipelines.footage.restore_command import parse_fps
-    from pipelines.footage.restorer import Restorer
     from pipelines.restoring.scenes import Cuts
+    from pipelines.tools.footage.estimate import announce
+    from pipelines.tools.footage.folders import say
+    from pipelines.tools.footage.inputs import open_lr
+    from pipelines.tools.footage.piping import stream_format
+    from pipelines.tools.footage.restore_command import parse_fps
+    from pipelines.tools.footage.restorer import Restorer
 
     _check_pipe(sys.stdout, "output")
     restorer = Restorer(model, options)
@@ -172,7 +172,7 @@ def _check_pipe(stream: TextIO | None, name: str) -> None:
 
 def _write(model: Model, frames: Iterable[np.ndarray], header: Header, matrix: str) -> None:
     """Write restored frames to standard output with their source's header, and report the speed."""
-    from pipelines.clips import video
+    from pipelines import video
 
     start_time = time.monotonic()
     try:

@@ -15,7 +15,7 @@ def migrate(
     dry: Annotated[bool, typer.Option("--dry", help="Only print what would change.")] = False,
 ) -> None:
     """Update a workspace of an older release, without retraining."""
-    from pipelines.runtime import migration
+    from pipelines.compat import migration
 
     here = Path.cwd()
     root = next(

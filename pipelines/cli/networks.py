@@ -148,9 +148,9 @@ def export_network(
     The output in onnxruntime is then compared with that of PyTorch; see docs/export.md. A state dict
     has the names of the network's own class, so that class or spandrel loads it.
     """
-    from pipelines.exporting import state_dict
-    from pipelines.exporting.engines import OPENVINO
-    from pipelines.exporting.export import export
+    from pipelines.tools.exporting import state_dict
+    from pipelines.tools.exporting.engines import OPENVINO
+    from pipelines.tools.exporting.export import export
 
     if destination.suffix.lower() not in (".onnx", *state_dict.SUFFIXES):
         raise VSRError(
@@ -182,7 +182,7 @@ def export_network(
 def _named(text: str) -> Network:
     """Load the network that `text` names: a checkpoint, published weights, or an architecture."""
     import models
-    from pipelines.footage.model import chosen, weights_file
+    from pipelines.tools.footage.model import chosen, weights_file
     from pipelines.weights.registry import published
 
     if text in models.names() and not Path(text).is_file() and not published(text):

@@ -99,15 +99,15 @@ def repro(
     It works like `dvc repro`, but can run stages in parallel on one Ray cluster.
     """
     from pipelines import params, results
+    from pipelines.compat.migration import releases
     from pipelines.evaluation import protocols
     from pipelines.runtime.dvc.repro import REPORT
     from pipelines.runtime.dvc.repro import repro as reproduce
-    from pipelines.runtime.migration import lockfile
     from pipelines.runtime.trial import ledger
     from pipelines.workspace.creation import ensure_repository
 
     root = params.workspace()
-    lockfile.check_migrated(root)
+    releases.check_migrated(root)
     loaded = with_studies(root, targets or (), suite or ())
     protocols.check(loaded)
     if trial and not dry:

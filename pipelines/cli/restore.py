@@ -10,9 +10,9 @@ import typer
 
 from pipelines.cli import live
 from pipelines.cli.footage import Exclude, Range, Raw
-from pipelines.footage.options import FileOptions
 from pipelines.support.cpu import importing_torch, limit_memory, prepare_process
 from pipelines.support.errors import VSRError
+from pipelines.tools.footage.options import FileOptions
 
 OF_STREAMS = {
     "source",
@@ -387,15 +387,15 @@ def restore(
     prepare_process()
     with importing_torch():
         from pipelines.clips.media import check_exists
-        from pipelines.footage.model import load
-        from pipelines.footage.restore_command import restore_files
+        from pipelines.tools.footage.model import load
+        from pipelines.tools.footage.restore_command import restore_files
 
     if source != live.STREAM and (cluster or weights is None and method is None):
         check_exists(source)  # before Ray starts or the default is announced
     loaded = partial(load, weights, method=method, prompt=prompt, denoise=denoise)
     if cluster:
-        from pipelines.footage.cluster import with_speed
         from pipelines.runtime.ray import ordered
+        from pipelines.tools.footage.cluster import with_speed
 
         # This machine's own device computes only priors and adaptation.
         model = loaded(device=None if device == "cuda" else device)

@@ -90,7 +90,7 @@ def score(
             "give restored footage SR, and its ground truth GT if there is one."
         )
     from pipelines.evaluation.score import summarise
-    from pipelines.footage.score_command import protocol_of, score_files
+    from pipelines.tools.footage.score_command import protocol_of, score_files
 
     scored = score_files(
         restored,

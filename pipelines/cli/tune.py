@@ -56,8 +56,8 @@ def tune(
         raise VSRError(f"--minutes is {minutes:g}: give a number above 0.")
     prepare_process()
     with importing_torch():
-        from pipelines.tuning import tune as tuning
-        from pipelines.tuning.workspace import Request
+        from pipelines.tools.tuning import tune as tuning
+        from pipelines.tools.tuning.workspace import Request
 
     folder = folder.expanduser()
     named = [str(Path(text).resolve()) if Path(text).exists() else text for text in weights or ()]
@@ -85,10 +85,10 @@ def preview(
         raise VSRError(f"{folder} already exists: choose a new or empty folder.")
     prepare_process()
     with importing_torch():
-        from pipelines.footage import side_by_side
-        from pipelines.footage.model import load
         from pipelines.report.render import player
         from pipelines.support.atomic import atomic_folder
+        from pipelines.tools.footage import side_by_side
+        from pipelines.tools.footage.model import load
 
     sample = side_by_side.open_sample(clip)
     models = {text: load(text) for text in weights or (DEFAULT, "lite_clean")} | {

@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from pipelines.clips.images import PICTURES
 from pipelines.clips.places import Entries, Folder, Place, index
 from pipelines.support import files
 from pipelines.support.errors import VSRError
+from pipelines.video.images import PICTURES
 
 DATA = "data.mdb"
 

@@ -16,11 +16,13 @@ from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
 from typing import Literal
 
-from pipelines.clips import database, limits, video
+from pipelines import video
+from pipelines.clips import database
 from pipelines.clips.corpora.clips import frame_names, is_sequence, listed
-from pipelines.clips.images import PICTURES
 from pipelines.clips.places import Bucket, Entries, Folder, Place, natural
+from pipelines.support import limits
 from pipelines.support.errors import VSRError, unknown
+from pipelines.video.images import PICTURES
 
 log = logging.getLogger(__name__)
 

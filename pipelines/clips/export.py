@@ -9,11 +9,11 @@ from pathlib import Path
 
 import numpy as np
 
-from pipelines.clips import video
-from pipelines.clips.images import write_png
+from pipelines import video
 from pipelines.clips.store import Store
 from pipelines.support.atomic import atomic_folder, shorten
 from pipelines.support.errors import VSRError, unknown
+from pipelines.video.images import write_png
 
 Frames = Iterable[np.ndarray]
 

@@ -6,8 +6,8 @@ import codecs
 import logging
 import re
 
-from pipelines.clips import limits
 from pipelines.clips.places import Place
+from pipelines.support import limits
 
 log = logging.getLogger(__name__)
 

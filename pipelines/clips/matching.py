@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
-from pipelines.clips import video
+from pipelines import video
 from pipelines.clips.corpora.clips import listed
 from pipelines.params.alignment import Aligned
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pipelines import params
-from pipelines.clips import parallax, places, video
+from pipelines import params, synthetic, video
+from pipelines.clips import places
 from pipelines.clips.corpora import (  # noqa: F401  # importing a layout registers it
     own,
     pairs,
@@ -21,11 +21,11 @@ from pipelines.clips.corpora import (  # noqa: F401  # importing a layout regist
 from pipelines.clips.corpora.clips import FRAMES_FPS as FRAMES_FPS
 from pipelines.clips.corpora.clips import LrRender, SourceClip, Video, check_first_frames
 from pipelines.clips.corpora.registry import LAYOUTS
-from pipelines.clips.images import Header, picture_header
-from pipelines.clips.parallax import collage
 from pipelines.clips.places import Folder
 from pipelines.clips.store import Frame
 from pipelines.support.errors import VSRError
+from pipelines.synthetic import collage
+from pipelines.video.images import Header, picture_header
 
 log = logging.getLogger(__name__)
 
@@ -58,12 +58,12 @@ def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
     """
     if isinstance(corpus, params.Parallax):
         clips = [
-            SourceClip(name, split, name, parallax.FPS, corpus)
-            for name, split in parallax.clips(corpus)
+            SourceClip(name, split, name, synthetic.FPS, corpus)
+            for name, split in synthetic.clips(corpus)
         ]
     elif isinstance(corpus, params.Collage):
         clips = [
-            SourceClip(name, split, name, parallax.FPS, corpus)
+            SourceClip(name, split, name, synthetic.FPS, corpus)
             for name, split in collage.clips(corpus)
         ]
     else:
@@ -97,11 +97,11 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
     provenance: dict[str, object] = {
         "backend": "rendered",
         "normals": "world" if corpus.rendered.varied else "camera",
-        "crop": list(parallax.covered(corpus)),
+        "crop": list(synthetic.covered(corpus)),
     }
     clips = [
-        SourceClip(name, split, name, parallax.FPS, LrRender(corpus), provenance)
-        for name, split in parallax.clips(corpus)
+        SourceClip(name, split, name, synthetic.FPS, LrRender(corpus), provenance)
+        for name, split in synthetic.clips(corpus)
     ]
     return sorted(clips, key=lambda clip: clip.name)
 
@@ -140,14 +140,14 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
             read.
     """
     if isinstance(clip.location, params.Parallax):
-        yield OpenClip(parallax.FPS, parallax.render(clip.location, clip.name), clip.parameters)
+        yield OpenClip(synthetic.FPS, synthetic.render(clip.location, clip.name), clip.parameters)
     elif isinstance(clip.location, params.Collage):
         yield OpenClip(
-            parallax.FPS, collage.render(clip.location, clip.name, clip.split), clip.parameters
+            synthetic.FPS, collage.render(clip.location, clip.name, clip.split), clip.parameters
         )
     elif isinstance(clip.location, LrRender):
         yield OpenClip(
-            parallax.FPS, parallax.rendered(clip.location.corpus, clip.name), clip.parameters
+            synthetic.FPS, synthetic.rendered(clip.location.corpus, clip.name), clip.parameters
         )
     elif isinstance(clip.location, Video):
         with clip.location.place.local(clip.location.name) as path:

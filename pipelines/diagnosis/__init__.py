@@ -1,1 +1,1 @@
-"""Diagnosis: what degraded a clip, read from its stream and estimated from its frames."""
+"""Estimates that stages need: scene cuts, blur kernels and the severity of a degradation."""

@@ -14,11 +14,11 @@ from typing import Any, NamedTuple, cast
 import numpy as np
 
 from pipelines import params
-from pipelines.clips.video.quantisers import Stream
 from pipelines.degradations.base import implementation, step_class
 from pipelines.degradations.steps.codec import ConstantQuality
 from pipelines.degradations.steps.jpeg import jpeg_level as jpeg_level
 from pipelines.diagnosis.estimate import Estimate
+from pipelines.video.quantisers import Stream
 
 UNCODED = 10
 """The rate factor of x264 that stands for no compression: it leaves no visible loss."""

@@ -10,7 +10,6 @@ from pathlib import Path
 import numpy as np
 
 from pipelines.clips import fit
-from pipelines.clips.images import encode_png
 from pipelines.clips.store import Store
 from pipelines.evaluation import protocols as registry
 from pipelines.evaluation.pictures import HALLUCINATION_MAP, ClipPictures
@@ -28,6 +27,7 @@ from pipelines.evaluation.score import (
 from pipelines.metrics import get as registered
 from pipelines.results import VIDEO, Restored, Result, Scores
 from pipelines.support.errors import VSRError, unknown
+from pipelines.video.images import encode_png
 
 
 @dataclass(frozen=True)

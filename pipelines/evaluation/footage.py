@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import numpy as np
 
-from pipelines.clips.images import to_uint8
 from pipelines.clips.media import Footage
 from pipelines.evaluation import shifts
 from pipelines.evaluation.pairing import Pair
 from pipelines.evaluation.protocols import Protocol
 from pipelines.evaluation.score import ClipScore, Scorer
+from pipelines.video.images import to_uint8
 
 Done = Callable[[int], None]
 """A progress callback, called with the number of frames just scored."""

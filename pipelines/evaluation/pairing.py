@@ -14,9 +14,9 @@ import numpy as np
 
 from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import frame_numbers, listed
-from pipelines.clips.images import to_uint8
 from pipelines.clips.media import Footage
 from pipelines.support.errors import VSRError
+from pipelines.video.images import to_uint8
 
 By = Literal["number", "position"]
 

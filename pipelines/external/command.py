@@ -15,14 +15,15 @@ from pathlib import Path
 
 import numpy as np
 
-from pipelines.clips import media, video
+from pipelines import video
+from pipelines.clips import media
 from pipelines.clips.fit import Size
-from pipelines.clips.images import PICTURES, write_png
 from pipelines.clips.media import Footage
 from pipelines.external.conformance import reading
 from pipelines.params import External
 from pipelines.support.digests import files_below
 from pipelines.support.errors import VSRError
+from pipelines.video.images import PICTURES, write_png
 
 TIMEOUT = 3600.0
 """Seconds that a clip may take by default."""

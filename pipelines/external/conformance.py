@@ -10,10 +10,10 @@ import numpy as np
 
 from pipelines.clips import matching
 from pipelines.clips.fit import Size
-from pipelines.clips.images import to_uint8
 from pipelines.clips.media import Footage, Reading
 from pipelines.params import External
 from pipelines.support.errors import VSRError
+from pipelines.video.images import to_uint8
 
 READING = Reading(deep=True)
 """The decoding options of `vsr score`: over 8 bits and opaque RGBA pass, transparency does not."""

@@ -11,7 +11,7 @@ from PIL import Image
 
 from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
-from pipelines.clips.video import VideoInfo, quantisers
+from pipelines.video import VideoInfo, quantisers
 
 _LOSSLESS = {
     "apng",

@@ -25,8 +25,7 @@ from typing import TYPE_CHECKING
 import cv2
 import numpy as np
 
-from pipelines import params, weights
-from pipelines.clips import video
+from pipelines import params, video, weights
 from pipelines.metrics.fidelity import PEAK
 from pipelines.metrics.metric import Measure, Metric
 from pipelines.support.errors import VSRError

@@ -45,7 +45,7 @@ class Described(Strict):
 
 
 class Embedded(Described):
-    """A synthetic corpus that is generated from a seed (`pipelines/clips/parallax`).
+    """A synthetic corpus that is generated from a seed (`pipelines/synthetic`).
 
     `clips` is the number of clips per split.
     """

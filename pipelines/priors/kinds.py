@@ -2,7 +2,7 @@
 
 One store can hold several kinds: `priors/masks.py` writes masks, `priors/flows.py` flow and
 occlusion, and rendered footage comes with flow, occlusion, motion, depth, normals and albedo
-(`clips/parallax`, `clips/gbuffers.py`).
+(`synthetic/`, `clips/gbuffers.py`).
 """
 
 from __future__ import annotations

@@ -14,9 +14,9 @@ import numpy as np
 
 from models import Network
 from models.common.resize import imresize_to
-from pipelines.clips import limits
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.restoring.tiles import Size
+from pipelines.support import limits
 from pipelines.support.errors import VSRError
 
 

@@ -139,7 +139,7 @@ def _params() -> str:
 
 
 def _encoders() -> str:
-    from pipelines.clips import video
+    from pipelines import video
 
     video.check_encoder("libx264")
     video.check_encoder("mpeg4")

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from pipelines import metrics, params, results
-from pipelines.clips import fit, video
+from pipelines import metrics, params, results, video
+from pipelines.clips import fit
 from pipelines.clips.store import Store
 from pipelines.evaluation import misalignment, protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine

@@ -6,9 +6,9 @@ import os
 from argparse import Namespace
 
 from pipelines import params
+from pipelines.compat.migration import releases
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, experiments
-from pipelines.runtime.migration import lockfile
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, main
@@ -18,7 +18,7 @@ def run(arguments: Namespace) -> None:
     """Write the fingerprints of the source code to `data/code`."""
     # This stage runs first, so it reports errors in params.yaml before DVC fails on them.
     loaded = params.load()
-    lockfile.check_migrated(ROOT)
+    releases.check_migrated(ROOT)
     if cells_file.refresh(ROOT, loaded):
         raise VSRError(
             f"{CELLS} has only now been updated from params.yaml, as this `dvc` is not the one "

@@ -13,8 +13,7 @@ from models.backbones.lite import pack, rehearsal, unpack
 from models.backbones.lucas_kanade import lucas_kanade
 from models.backbones.pyramid_flow import pyramid_flow
 from models.common.resize import imresize
-from pipelines import api, weights
-from pipelines.clips import parallax
+from pipelines import api, synthetic, weights
 from pipelines.clips.levels import to_tensor
 from pipelines.params import Parallax
 from pipelines.restoring.cost import cost
@@ -32,7 +31,7 @@ def truth():
     spec = Parallax(
         kind="parallax", source="", seed=0, height=128, width=192, frames=8, clips={"test": 1}
     )
-    return np.stack([frame["rgb"] for frame in parallax.render(spec, parallax.clips(spec)[0][0])])
+    return np.stack([frame["rgb"] for frame in synthetic.render(spec, synthetic.clips(spec)[0][0])])
 
 
 def psnr(model, lr, truth):

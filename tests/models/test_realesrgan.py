@@ -12,9 +12,9 @@ import torch
 import torch.nn.functional as F
 
 import models
-from pipelines.clips.images import read_picture
 from pipelines.clips.levels import to_tensor
 from pipelines.restoring.cost import cost
+from pipelines.video.images import read_picture
 from tests.support.networks.lively import liven
 
 pytestmark = pytest.mark.usefixtures("one_thread")

@@ -15,8 +15,8 @@ from torch import Tensor
 
 import models
 from models.common.interpolation import interpolate_along_flow, interpolate_frames
-from pipelines import params
-from pipelines.clips import fit, video
+from pipelines import params, video
+from pipelines.clips import fit
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
 from pipelines.evaluation import protocols

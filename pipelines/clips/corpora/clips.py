@@ -9,7 +9,10 @@ from typing import TypeVar, cast
 
 from pipelines import params
 from pipelines.clips import gbuffers
-from pipelines.clips.images import (
+from pipelines.clips.places import Place, map_concurrently
+from pipelines.clips.store import Frame
+from pipelines.support.errors import VSRError
+from pipelines.video.images import (
     EXR,
     HEADER_BYTES,
     PICTURES,
@@ -18,9 +21,6 @@ from pipelines.clips.images import (
     decode_picture,
     read_header,
 )
-from pipelines.clips.places import Place, map_concurrently
-from pipelines.clips.store import Frame
-from pipelines.support.errors import VSRError
 
 FRAMES_FPS = 25.0
 """Frame rate of frame folders without a given rate, as ffmpeg assumes for images."""

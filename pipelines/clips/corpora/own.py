@@ -13,8 +13,8 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
 
-from pipelines import params
-from pipelines.clips import discovery, gbuffers, video
+from pipelines import params, video
+from pipelines.clips import discovery, gbuffers
 from pipelines.clips.corpora.clips import (
     FRAMES_FPS,
     Frames,
@@ -28,9 +28,9 @@ from pipelines.clips.corpora.clips import (
     numbering_fault,
 )
 from pipelines.clips.corpora.registry import register
-from pipelines.clips.images import EXR, PICTURES
 from pipelines.clips.places import Place
 from pipelines.support.errors import VSRError, unknown
+from pipelines.video.images import EXR, PICTURES
 
 log = logging.getLogger(__name__)
 

@@ -10,8 +10,8 @@ import math
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from pipelines import params
-from pipelines.clips import fit, matching, video
+from pipelines import params, video
+from pipelines.clips import fit, matching
 from pipelines.clips.corpora import own
 from pipelines.clips.corpora.clips import Frames, SourceClip, Video, for_each, frame_numbers, listed
 from pipelines.clips.corpora.registry import register

@@ -12,15 +12,16 @@ from typing import Literal
 
 import numpy as np
 
-from pipelines.clips import database, discovery, video
+from pipelines import video
+from pipelines.clips import database, discovery
 from pipelines.clips.corpora import own
 from pipelines.clips.corpora.clips import FRAMES_FPS, Frames
-from pipelines.clips.images import PICTURES, decode_picture
 from pipelines.clips.places import Folder, Place
 from pipelines.clips.read_ahead import read_ahead
-from pipelines.clips.transparency import Alpha, grey_alpha, visible_colours
-from pipelines.clips.video.fields import Fields
 from pipelines.support.errors import VSRError
+from pipelines.video.fields import Fields
+from pipelines.video.images import PICTURES, decode_picture
+from pipelines.video.transparency import Alpha, grey_alpha, visible_colours
 
 log = logging.getLogger(__name__)
 

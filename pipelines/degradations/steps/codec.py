@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     import numpy as np
     from numpy.random import Generator
 
-    from pipelines.clips import video
+    from pipelines import video
     from pipelines.degradations.streams import Stream
 
 
@@ -117,7 +117,7 @@ def check(ops: Iterable[str]) -> None:
     Raises:
         VSRError: one is missing; the message says how to install it.
     """
-    from pipelines.clips import video
+    from pipelines import video
 
     for step in map(step_class, ops):
         if issubclass(step, Codec):
@@ -143,8 +143,8 @@ def compress(
     """
     import numpy as np
 
-    from pipelines.clips import video
-    from pipelines.clips.video.frames import subsampling
+    from pipelines import video
+    from pipelines.video.frames import subsampling
 
     pixel_format: video.PixelFormat = step.get("pixel_format") or "yuv420p"
     frames = iter(frames)

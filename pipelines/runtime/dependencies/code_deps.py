@@ -8,7 +8,7 @@ from pathlib import Path
 from pipelines.params import Choice, Profile, Step
 from pipelines.runtime.dependencies.imports import file_of, follow
 
-PARALLAX = "pipelines.clips.parallax"
+PARALLAX = "pipelines.synthetic"
 DEGRADATIONS = "pipelines.degradations"
 
 _OF_NETWORKS = (
@@ -36,7 +36,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.digests": "every implementation of SHA-256 gives the same hash",
     "pipelines.support.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
-    "pipelines.moved": "aliases of moved modules",
+    "pipelines.compat": "aliases of moved modules, and migrations",
     "pipelines.params": "validates values that DVC tracks; no default changes a result (tested)",
     "pipelines.priors.picture": "images for MLflow",
     "pipelines.weights.pretrained": "finds pretrained parts, whose SHA-256 the networks contain",
@@ -56,7 +56,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
 OF_STAGES: Mapping[str, Mapping[str, str]] = {
     "train": {
         DEGRADATIONS: _OF_PROFILES,
-        "pipelines.clips.video": _OF_PROFILES,
+        "pipelines.video": _OF_PROFILES,
         "pipelines.weights": "finds a perceptual loss's weights, whose SHA-256 the record contains",
     },
     "latents": {
@@ -65,9 +65,9 @@ OF_STAGES: Mapping[str, Mapping[str, str]] = {
     },
     "start": {DEGRADATIONS: "a flow network is trained on HR clips"},
     # The network's record contains the run key of its training, and so the profile's fingerprint.
-    "restore": {DEGRADATIONS: _OF_PROFILES, "pipelines.clips.video": _OF_PROFILES},
+    "restore": {DEGRADATIONS: _OF_PROFILES, "pipelines.video": _OF_PROFILES},
     "score": {"stages.restore": "the restored store of frames that are not kept has its run key"},
-    "measure": {DEGRADATIONS: _OF_PROFILES, "pipelines.clips.video": _OF_PROFILES},
+    "measure": {DEGRADATIONS: _OF_PROFILES, "pipelines.video": _OF_PROFILES},
 }
 """Further modules that are left out of the fingerprints of individual stages, with the reason."""
 

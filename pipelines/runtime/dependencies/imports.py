@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from pipelines import moved
+from pipelines.compat import moved
 from pipelines.runtime.dependencies import syntax
 from pipelines.runtime.dependencies.syntax import ALL, Syntax
 from pipelines.support import atomic
@@ -33,7 +33,7 @@ def follow(
     """Find the files of a module and of all project modules that it uses, directly or indirectly.
 
     Their parent packages are included. If a package only re-exports names, as
-    `pipelines.clips.video` does, only the modules behind the names in use are followed.
+    `pipelines.video` does, only the modules behind the names in use are followed.
 
     Args:
         module: the dotted name, e.g. `stages.train`.

@@ -10,8 +10,8 @@ import json
 import shutil
 from pathlib import Path
 
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lineage import Stage
-from pipelines.runtime.migration import lockfile
 from pipelines.support.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 from pipelines.training.saved_network import RECORD

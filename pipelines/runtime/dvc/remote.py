@@ -22,12 +22,11 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from pipelines.runtime import shortcuts
-from pipelines.runtime.dvc import sources
+from pipelines.runtime.dvc import lockfile, sources
 from pipelines.runtime.dvc.cache import Cache, remote_error, retry
 from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_graph import REFRESHED, StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.migration import lockfile
 from pipelines.runtime.ray.periodic import repeating
 from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.errors import VSRError

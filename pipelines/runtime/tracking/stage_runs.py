@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import metrics, results
-from pipelines.clips.images import read_picture
 from pipelines.params import Params
 from pipelines.results import Cost, Result, Timing
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record
+from pipelines.video.images import read_picture
 
 if TYPE_CHECKING:  # importing pandas takes a second
     import pandas as pd

@@ -12,10 +12,9 @@ from pathlib import Path
 from pipelines import params
 from pipelines.params import Params, Schedule
 from pipelines.params.cells import possible_stores
-from pipelines.runtime.dvc import cache_copies, cells_file, plan, repro
+from pipelines.runtime.dvc import cache_copies, cells_file, lockfile, plan, repro
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.migration import lockfile
 from pipelines.runtime.trial import ledger, sample
 from pipelines.runtime.trial.ledger import Work
 from pipelines.support.downloads import check_room, format_size

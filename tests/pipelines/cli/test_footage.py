@@ -15,9 +15,10 @@ import OpenEXR
 import pytest
 from PIL import Image
 
-from pipelines.clips import media, video
-from pipelines.clips.images import read_picture, write_png
+from pipelines import video
+from pipelines.clips import media
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
+from pipelines.video.images import read_picture, write_png
 from tests.support.front_door import (
     NTSC,
     Vsr,

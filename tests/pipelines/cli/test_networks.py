@@ -216,7 +216,7 @@ def test_tiles_are_chosen_for_large_frames_that_cannot_fit_into_memory(
         (15_000_000, False),
         (10_000_000, True),
     ):  # of 21 MB that are needed at most, and 14 MB at least
-        monkeypatch.setattr("pipelines.footage.pieces.free_memory", lambda free=free: free)
+        monkeypatch.setattr("pipelines.tools.footage.pieces.free_memory", lambda free=free: free)
         done = vsr("restore", source, tmp_path / str(free), "--weights", tiny)
         assert (
             done.code == 0

@@ -15,8 +15,7 @@ import pytest
 from PIL import Image
 from skimage.metrics import structural_similarity
 
-from pipelines import metrics
-from pipelines.clips import video
+from pipelines import metrics, video
 from pipelines.metrics.framewise import Framewise
 from pipelines.support.errors import VSRError
 from tests.support.front_door import Vsr, cut, error, moving, pngs, put, resized

@@ -19,7 +19,8 @@ from hypothesis import strategies as st
 from hypothesis.extra import numpy as arrays
 from skimage import data
 
-from pipelines.clips import gbuffers, parallax
+from pipelines import synthetic
+from pipelines.clips import gbuffers
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Parallax
 from pipelines.support.errors import VSRError
@@ -88,7 +89,7 @@ def _scratch(tmp_path_factory: pytest.TempPathFactory) -> None:
 
 
 def rendered(name: str = "train_004_handheld", number: int = 1) -> dict[str, np.ndarray]:
-    return list(parallax.render(SPEC, name))[number]
+    return list(synthetic.render(SPEC, name))[number]
 
 
 def exported(frame: Mapping[str, np.ndarray]) -> dict[str, np.ndarray]:

@@ -16,15 +16,14 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from pipelines import params
-from pipelines.clips import parallax, video
+from pipelines import params, synthetic, video
 from pipelines.clips.corpora.clips import SourceClip
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
-from pipelines.clips.images import picture_header, read_picture, write_png
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.readers import frame_files, list_clips, open_clip
 from pipelines.clips.store import ClipAttributes, Frame
 from pipelines.support.errors import VSRError
+from pipelines.video.images import picture_header, read_picture, write_png
 
 
 def noise(seed: int, height: int = 12, width: int = 16) -> np.ndarray:
@@ -289,13 +288,13 @@ def test_ingest_of_the_embedded_corpus() -> None:
          "clips": {"train": 1, "validation": 1, "test": 1}}
     )  # fmt: skip
     clips = list_clips(spec, Path("/nowhere"))
-    assert sorted((clip.name, clip.split) for clip in clips) == sorted(parallax.clips(spec))
+    assert sorted((clip.name, clip.split) for clip in clips) == sorted(synthetic.clips(spec))
     *lists, attributes = Ingest()(clips[0])
     frames = [frame for batch in lists for frame in batch]  # type: ignore[union-attr]
     assert (
         len(frames) == 3 and "flow_forward" in frames[0] and frames[0]["rgb"].shape == (48, 64, 3)
     )
-    assert attributes == ClipAttributes(clips[0].split, parallax.FPS, 48, 64, clips[0].name)
+    assert attributes == ClipAttributes(clips[0].split, synthetic.FPS, 48, 64, clips[0].name)
 
 
 def test_real_frames(shared_data: Path) -> None:

@@ -15,13 +15,12 @@ import numpy as np
 import pytest
 import torch
 
-from pipelines import params
-from pipelines.clips import parallax, video
-from pipelines.clips.images import read_picture
+from pipelines import params, synthetic, video
 from pipelines.degradations.resize import bicubic
 from pipelines.degradations.steps import codec
 from pipelines.metrics import luma, psnr
 from pipelines.support.errors import VSRError
+from pipelines.video.images import read_picture
 
 CRF25 = {
     "op": "x264",
@@ -80,7 +79,7 @@ def lr() -> list[np.ndarray]:
     spec = params.Parallax(
         kind="parallax", source="", seed=0, height=144, width=256, frames=12, clips={"test": 1}
     )
-    return reduced(frame["rgb"] for frame in parallax.render(spec, parallax.clips(spec)[0][0]))
+    return reduced(frame["rgb"] for frame in synthetic.render(spec, synthetic.clips(spec)[0][0]))
 
 
 def coded(

@@ -12,16 +12,16 @@ import pytest
 import skimage.data
 from pydantic import TypeAdapter
 
-from pipelines import params
-from pipelines.clips import video
+from pipelines import params, video
 from pipelines.clips.media import open_source
-from pipelines.clips.video import quantisers
 from pipelines.degradations.steps import codec
-from pipelines.diagnosis import codec_estimate, compression, recipe
-from pipelines.diagnosis.diagnose import diagnose
+from pipelines.diagnosis import compression
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.severity import Severity, near, of_degraded
 from pipelines.diagnosis.spectra import luma
+from pipelines.tools.diagnosis import codec_estimate, recipe
+from pipelines.tools.diagnosis.diagnose import diagnose
+from pipelines.video import quantisers
 from tests.support.front_door import put, run_ffmpeg
 
 FRAMES = [skimage.data.astronaut()[::2, ::2][index:, 2 * index :][:192, :224] for index in range(8)]

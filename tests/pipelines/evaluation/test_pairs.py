@@ -16,9 +16,7 @@ from PIL import Image
 import models
 from models import Network
 from models.common.resize import imresize, imresize_to
-from pipelines import metrics, params, results
-from pipelines.clips import video
-from pipelines.clips.images import decode_picture
+from pipelines import metrics, params, results, video
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
@@ -31,6 +29,7 @@ from pipelines.restoring.clips import Restore
 from pipelines.restoring.restore import restore
 from pipelines.results import FrameValue, Restored, Result
 from pipelines.support.errors import VSRError
+from pipelines.video.images import decode_picture
 from tests.support.networks.spies import noise, small
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other

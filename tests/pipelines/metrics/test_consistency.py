@@ -9,7 +9,6 @@ import numpy as np
 import pytest
 
 from pipelines import params
-from pipelines.clips.images import decode_picture
 from pipelines.clips.store import ClipWriter, Store, assemble
 from pipelines.degradations.recipes import ClipJob, Degrade
 from pipelines.evaluation.clips import Score
@@ -17,6 +16,7 @@ from pipelines.evaluation.score import available
 from pipelines.metrics import consistency
 from pipelines.report.render import pictures
 from pipelines.support.errors import VSRError
+from pipelines.video.images import decode_picture
 from tests.support.moving import FRAMES, HEIGHT, WIDTH, hr_store, picture, store
 
 pytestmark = pytest.mark.usefixtures("one_thread")

@@ -17,19 +17,18 @@ from hypothesis import strategies as st
 from skimage import data
 
 from models.common.resize import imresize
-from pipelines import metrics
-from pipelines.clips import parallax
-from pipelines.clips.images import read_picture
+from pipelines import metrics, synthetic
 from pipelines.evaluation.profiles import most_active_row
 from pipelines.evaluation.score import Detailed
 from pipelines.metrics import Measure, temporal
 from pipelines.params import Parallax
 from pipelines.priors import flows
 from pipelines.support.errors import VSRError
+from pipelines.video.images import read_picture
 
 SPEC = Parallax(
     kind="parallax",
-    source="pipelines/clips/parallax",
+    source="data/code/parallax.json",
     seed=0,
     height=216,
     width=384,
@@ -65,7 +64,7 @@ def raft(shared_weights: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @lru_cache(maxsize=2)
 def rendered(name: str) -> list[dict[str, np.ndarray]]:
-    return list(parallax.render(SPEC, name))
+    return list(synthetic.render(SPEC, name))
 
 
 def real(frames: list[np.ndarray]) -> list[np.ndarray]:

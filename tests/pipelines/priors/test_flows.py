@@ -21,8 +21,7 @@ from benchmarks.flows import warping_error
 from models.common.dis import DenseInverseSearch
 from models.common.resize import imresize
 from models.common.threads import limit_threads
-from pipelines import params, weights
-from pipelines.clips import parallax
+from pipelines import params, synthetic, weights
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.metrics import luma
@@ -416,15 +415,15 @@ def rendered(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
     """LR frames of a parallax clip under bicubic x4, and its exact flow."""
     corpus = params.Parallax(
         kind="parallax",
-        source="pipelines/clips/parallax",
+        source="data/code/parallax.json",
         seed=0,
         height=216,
         width=384,
         frames=3,
         clips={"test": 1},
     )
-    name = parallax.clips(corpus)[0][0]
-    frames = list(parallax.render(corpus, name))
+    name = synthetic.clips(corpus)[0][0]
+    frames = list(synthetic.render(corpus, name))
     folder = tmp_path_factory.mktemp("parallax")
     lr: list[Frame] = []
     for frame in frames:
@@ -432,7 +431,7 @@ def rendered(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
         lr.append({"rgb": small.round().clamp(0, 255).byte().permute(1, 2, 0).contiguous().numpy()})
     keys = ("flow_forward", "flow_backward", "occlusion_forward", "occlusion_backward")
     truth = write(
-        folder / "hr", [{key: frame[key] for key in keys} for frame in frames], parallax.SCALES
+        folder / "hr", [{key: frame[key] for key in keys} for frame in frames], synthetic.SCALES
     )
     return write(folder / "lr", lr), truth
 

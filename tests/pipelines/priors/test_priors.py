@@ -14,8 +14,7 @@ import torch
 from torch import Tensor
 
 from models.common.warp import flow_warp
-from pipelines import params
-from pipelines.clips import parallax
+from pipelines import params, synthetic
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.params import Parallax, Rendered
@@ -40,7 +39,7 @@ def test_lists_are_bounded_and_keep_the_order() -> None:
 
 SPEC = Parallax(
     kind="parallax",
-    source="pipelines/clips/parallax",
+    source="data/code/parallax.json",
     seed=0,
     height=128,
     width=160,
@@ -55,13 +54,13 @@ ORIENTATIONS = [Orientation(*bits) for bits in product((False, True), repeat=3)]
 @pytest.fixture(scope="module")
 def frames() -> list[dict[str, np.ndarray]]:
     """Rendered LR frames with their buffers, 32 x 40."""
-    return list(parallax.rendered(SPEC, CLIP))
+    return list(synthetic.rendered(SPEC, CLIP))
 
 
 def written(folder: Path, clips: dict[str, list[Frame]], **parameters: Any) -> Store:
     parts = folder.with_name(f"{folder.name} parts")
     for name, of in clips.items():
-        with ClipWriter(parts, name, parallax.SCALES) as writer:
+        with ClipWriter(parts, name, synthetic.SCALES) as writer:
             for frame in of:
                 writer.append(frame)
             height, width = next(iter(of[0].values())).shape[:2]
@@ -157,7 +156,7 @@ def test_turned_normals_are_those_of_turned_depth(
         np.float64
     )
     ids = orientation.turn(frame["ids"][..., None])[..., 0]
-    focal = parallax.scene(SPEC, CLIP).camera(1 / parallax.FPS).focal / 4
+    focal = synthetic.scene(SPEC, CLIP).camera(1 / synthetic.FPS).focal / 4
     height, width = depth.shape
     x, y = np.arange(width) - (width - 1) / 2, (np.arange(height) - (height - 1) / 2)[:, None]
     points = np.stack([x * depth / focal, y * depth / focal, depth])
@@ -180,7 +179,7 @@ def test_priors_are_cropped_and_turned_with_their_frames(
     """
     lr = written(tmp_path / "lr", {CLIP: [{"rgb": frame["rgb"]} for frame in frames]})
     hr = written(
-        tmp_path / "hr", {CLIP: [{"rgb": frame["rgb"]} for frame in parallax.render(SPEC, CLIP)]}
+        tmp_path / "hr", {CLIP: [{"rgb": frame["rgb"]} for frame in synthetic.render(SPEC, CLIP)]}
     )
     buffers = written(
         tmp_path / "buffers",

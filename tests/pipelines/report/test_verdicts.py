@@ -13,12 +13,12 @@ from rich.console import Console
 import models
 from models.common.resize import imresize_to
 from pipelines import results, weights
-from pipelines.diagnosis.candidates import candidates
 from pipelines.report.papers import verdicts
 from pipelines.report.render import formats, latex
 from pipelines.results import Cell, ClipScores, Scores
 from pipelines.support import checkout
 from pipelines.support.spreadsheets import as_text
+from pipelines.tools.diagnosis.candidates import candidates
 from pipelines.weights import catalogue, default
 from pipelines.weights.registry import network_weights
 from pipelines.workspace import creation, studies, yaml_editor

@@ -148,7 +148,7 @@ def test_all_modules_that_python_imports_are_found() -> None:
     }
     packages = [
         "pipelines.clips.media",
-        "pipelines.clips.video",
+        "pipelines.video",
         "pipelines.weights",
     ]  # they import all of their modules, of which a stage uses some
     packages += [
@@ -247,12 +247,12 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     assert found.isdisjoint(
         f"networks/{name}" for name in ("bicubic", "edvr_m", "edvr_l", "spynet")
     )
-    assert affected(code, "pipelines/clips/video/vmaf.py") == {
+    assert affected(code, "pipelines/video/vmaf.py") == {
         "stages/score",
         "stages/evaluation.score_clips",
         "stages/report",
     }
-    assert affected(code, "pipelines/clips/parallax/scene.py") == {"parallax"}
+    assert affected(code, "pipelines/synthetic/scene.py") == {"parallax"}
     assert "stages/train" in affected(code, "pipelines/support/psnr.py")
     assert "stages/train" not in affected(code, "pipelines/metrics/fidelity.py")
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')

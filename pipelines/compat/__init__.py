@@ -1,0 +1,1 @@
+"""Support for earlier releases: the former names of modules, and `vsr migrate`."""

@@ -1,0 +1,119 @@
+"""Converts the dvc.lock entries of release 0.2 and later ones.
+
+Current fingerprints replace their dependencies on code. The hashes of data stay.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from pathlib import Path
+
+from pipelines.compat.migration import params2, releases
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.dvc.cache import Cache
+from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.support import checkout
+
+
+def convert(entries: Entries, root: Path, cache: Cache) -> Entries:
+    """Return all entries, with those of earlier releases rewritten to depend on the current code.
+
+    DVC then treats their outputs as up to date. The fingerprints in the workspace `root` must be
+    current.
+    """
+    released = releases.of_version(entries, 2) | of_released_code(entries)
+    converted = entries | {
+        name: _converted(name, entry, root, cache) for name, entry in released.items()
+    }
+    # dvc.yaml gets today's commands, also for the stages whose code is still that of the release.
+    return converted | {
+        name: entry | {"cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1)}
+        for name, entry in converted.items()
+        if name in released or (released and releases.stage_code(entry))
+    }
+
+
+def of_released_code(entries: Entries) -> Entries:
+    """The dvc.lock entries that the stages of release 0.3 or a later one made.
+
+    The report is left out, because it is cheap to regenerate.
+    """
+    return {
+        name: entry
+        for name, entry in entries.items()
+        if name != "report" and releases.stage_code(entry) & releases.released()
+    }
+
+
+def on_disk(root: Path) -> dict[str, str]:
+    """The MD5 of each fingerprint that is now in the workspace, keyed by path."""
+    return {
+        file.relative_to(root).as_posix(): _md5(file.read_bytes())
+        for file in (root / fingerprints.FOLDER).rglob("*.json")
+    }
+
+
+def fingerprint(path: str) -> Path | None:
+    """The fingerprint that replaces an old dependency on code, or None if `path` is data."""
+    if fingerprints.is_fingerprint(Path(path)):
+        return Path(path)
+    if links := releases.LINKS.fullmatch(path):
+        return (
+            fingerprints.STAGES if links[1] == "stages" else fingerprints.NETWORKS
+        ) / f"{links[2]}.json"
+    return fingerprints.PARALLAX if path.rstrip("/") == params2.PARALLAX else None
+
+
+def _converted(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
+    recorded = lockfile.by_path(entry, "deps")
+    code = {*filter(None, map(fingerprint, recorded)), *_added_since(name, entry)}
+    edited = {path for path, dep in recorded.items() if _user_edited(dep, root, cache)}
+    code -= set(map(Path, edited))
+    deps = [dep for path, dep in recorded.items() if not fingerprint(path) or path in edited]
+    # A network or recipe that was deleted has no fingerprint.
+    deps += [
+        lockfile.item(str(path), _md5((root / path).read_bytes()))
+        for path in sorted(code)
+        if (root / path).is_file()
+    ]
+    return params2.convert_values(entry) | {"deps": deps}
+
+
+def _user_edited(dep: dict[str, object], root: Path, cache: Cache) -> bool:
+    """Whether a user's network or inherited recipe differs from that of a recorded fingerprint.
+
+    Such a stage stays outdated. The answer is no if DVC's cache has lost the fingerprint.
+    """
+    path, md5 = Path(str(dep["path"])), str(dep.get("md5"))
+    if not (fingerprints.is_fingerprint(path) and (root / path).is_file() and cache.check(md5)):
+        return False
+    old, new = (json.loads(file.read_bytes()) for file in (cache.path(md5), root / path))
+    ours = tuple(f"{package}/" for package in PACKAGES)
+    return any(new.get(file) != digest for file, digest in old.items() if not file.startswith(ours))
+
+
+def _added_since(name: str, entry: Entry) -> list[Path]:
+    """The fingerprints that a stage has depended on only since release 0.4."""
+    stage = StageName(name)
+    if stage.kind in ("degrade", "score"):
+        return [fingerprints.RECIPES / f"{stage.keys[-1]}.json"]
+    methods = [
+        value
+        for _, keys, value in lockfile.values(entry)
+        if keys in (["experiments", stage.key], ["baselines", stage.key])
+    ]
+    if stage.kind == "guide":
+        return [fingerprints.NETWORKS / f"{method['method']}.json" for method in methods]
+    return [
+        fingerprints.PROFILES / f"{method['method']}.{method['profile']}.json"
+        for method in methods
+        if stage.kind == "train"
+    ]
+
+
+def _md5(content: bytes) -> str:
+    return hashlib.md5(content, usedforsecurity=False).hexdigest()

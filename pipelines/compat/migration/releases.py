@@ -1,0 +1,91 @@
+"""Tells which release wrote a workspace's dvc.yaml and the entries of its dvc.lock."""
+
+from __future__ import annotations
+
+import json
+import re
+from functools import cache
+from pathlib import Path
+
+from pipelines.runtime.dvc.lockfile import GRAPH, LOCK, Entries, Entry, by_path, read
+from pipelines.support.checkout import CELLS
+from pipelines.support.errors import VSRError
+
+LINKS = re.compile(r"(stages|models)/sources/(\w+)")
+"""Matches the folders of symlinks to source files that version 2 stages depended on."""
+
+TRAININGS = ("start@", "join@", "train@")
+
+
+def check_migrated(root: Path) -> None:
+    """Refuse an unmigrated workspace, in which DVC would rerun every training.
+
+    Raises:
+        VSRError: an earlier release wrote dvc.lock or dvc.yaml.
+    """
+    text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
+    old = any(
+        md5.encode() in text
+        for path, md5 in released()
+        if path in (f"data/code/stages/{stage}.json" for stage in ("degrade", "start", "train"))
+    )
+    if old or (b"path: stages/" in text and any(map(version, read(root).values()))):
+        raise VSRError(
+            f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, "
+            "or all networks are trained again."
+        )
+    if has_old_graph(root):
+        raise VSRError(f"{root / GRAPH} is that of an earlier release: run `vsr migrate` first.")
+
+
+def has_old_graph(root: Path) -> bool:
+    """Whether dvc.yaml is that of a release before 0.7, which did not read cells.json."""
+    graph = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
+    return b"data/code/stages/degrade.json" in graph and CELLS.name.encode() not in graph
+
+
+def of_version(entries: Entries, wanted: int) -> Entries:
+    """The dvc.lock entries that were written by version `wanted`, which is 1 or 2."""
+    return {name: entry for name, entry in entries.items() if version(entry) == wanted}
+
+
+def version(entry: Entry) -> int | None:
+    """The version that wrote a dvc.lock entry: 1, 2, or None for later and user-defined stages.
+
+    A version 1 stage depended on its source file, a version 2 stage on a folder of symlinks.
+    """
+    if module := re.match(r"python -m stages\.(\w+)", str(entry["cmd"])):
+        paths = by_path(entry, "deps")
+        return (
+            1
+            if f"stages/{module[1]}.py" in paths
+            else 2
+            if f"stages/sources/{module[1]}" in paths
+            else None
+        )
+    return None
+
+
+@cache
+def released(without: str = "") -> frozenset[tuple[str, str]]:
+    """The (path, DVC hash) of released code: 0.2's symlink folders, later releases' fingerprints.
+
+    Profiles and the recipes that users define are left out, and so is the release `without`.
+    """
+    releases = json.loads(Path(__file__).with_name("released_code.json").read_text())
+    releases.pop(without, None)
+    return frozenset(item for hashes in releases.values() for item in hashes.items())
+
+
+def stage_code(entry: Entry) -> set[tuple[str, str]]:
+    """The (path, hash) of a dvc.lock entry's stage fingerprint, which differs in every release."""
+    return {
+        (path, str(item.get("md5")))
+        for path, item in by_path(entry, "deps").items()
+        if path.startswith("data/code/stages/")
+    }
+
+
+def is_before_cells(entry: Entry) -> bool:
+    """Whether a release up to 0.6 wrote a dvc.lock entry."""
+    return bool(version(entry) or stage_code(entry) & released(without="0.7"))

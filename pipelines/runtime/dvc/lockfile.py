@@ -1,0 +1,61 @@
+"""Reads and writes dvc.lock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from pipelines.support import atomic
+from pipelines.support.errors import VSRError
+
+LOCK = Path("dvc.lock")
+GRAPH = Path("dvc.yaml")
+Entry = dict[str, Any]
+Entries = dict[str, Entry]
+
+
+def read(root: Path) -> Entries:
+    """The entries of the workspace's dvc.lock, keyed by stage name; empty if the file is missing.
+
+    Raises:
+        VSRError: the file is damaged.
+    """
+    from dvc.exceptions import DvcException
+    from dvc.utils.serialize import parse_yaml
+
+    if not (root / LOCK).is_file():
+        return {}
+    try:
+        return parse_yaml((root / LOCK).read_text(encoding="utf-8"), str(LOCK))["stages"]
+    except (DvcException, KeyError) as error:
+        raise VSRError(
+            f"{root / LOCK} is damaged ({error}): restore it from git or a backup."
+        ) from error
+
+
+def write(root: Path, entries: Entries) -> None:
+    """Atomically replace the workspace's dvc.lock with these entries."""
+    from dvc.utils.serialize import dumps_yaml
+
+    atomic.write(root / LOCK, dumps_yaml({"schema": "2.0", "stages": entries}).encode())
+
+
+def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:
+    """The `deps` or `outs` (`kind`) of a dvc.lock entry, keyed by path."""
+    return {item["path"]: item for item in entry.get(kind, [])}
+
+
+def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
+    """Yield each param that a dvc.lock entry records, as (file, path of keys, value)."""
+    recorded: Mapping[str, Mapping[str, object]] = entry.get("params", {})
+    return (
+        (file, key.split("."), value)
+        for file, of_file in recorded.items()
+        for key, value in of_file.items()
+    )
+
+
+def item(path: str, md5: str) -> dict[str, object]:
+    """Build the record that dvc.lock holds for one dependency or output."""
+    return {"path": path, "hash": "md5", "md5": md5}

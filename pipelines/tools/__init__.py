@@ -1,0 +1,1 @@
+"""Tools for a user's own files. They use the pipeline, and no stage uses them."""

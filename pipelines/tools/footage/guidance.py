@@ -1,0 +1,312 @@
+"""Prepares a network for a clip: computes the clip's priors, and adapts the network to it.
+
+The schema of params.yaml is slow to import, so it is imported only where it is needed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+import numpy as np
+
+from models import Network
+from models.common import registry
+from models.common.weights import Published, trained_scales
+from pipelines.clips.corpora.clips import Frames
+from pipelines.clips.media import Footage
+from pipelines.clips.places import Folder
+from pipelines.support.digests import sha256
+from pipelines.support.errors import VSRError
+from pipelines.tools.footage.folders import say
+
+if TYPE_CHECKING:
+    from pipelines import params
+    from pipelines.training.saved_network import PriorRecord, Record
+
+
+class Clip(Protocol):
+    """A clip whose (H, W, 3) RGB frames can be read repeatedly: `Footage` or `InMemory`."""
+
+    @property
+    def size(self) -> tuple[int, int]: ...
+
+    @property
+    def count(self) -> int: ...
+
+    def frames(self) -> Iterator[np.ndarray]: ...
+
+
+@dataclass(frozen=True)
+class InMemory:
+    """A clip of one or more (H, W, 3) RGB frames in memory."""
+
+    images: Sequence[np.ndarray]
+
+    @property
+    def size(self) -> tuple[int, int]:
+        return self.images[0].shape[0], self.images[0].shape[1]
+
+    @property
+    def count(self) -> int:
+        return len(self.images)
+
+    def frames(self) -> Iterator[np.ndarray]:
+        return iter(self.images)
+
+
+Inputs = tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]
+Guiding = Callable[[Clip], Inputs]
+Adapting = Callable[[Clip, int], Network]
+
+
+_INEFFECTIVE_PRIORS = {
+    "seem_lite.safetensors": "The masks of seem_lite give no measurable gain, and SAM takes about "
+    "2 s per frame on a CPU core: to save that time, give --weights lite_clean."
+}
+"""What the user is told before a prior is computed for these weights, see docs/systems.md."""
+
+
+def guiding(
+    network: Network, weights: Path | None, name: str | None, device: str, masks: str | None = None
+) -> Guiding:
+    """Return a function that maps a clip to the network's inputs: frames, and priors by keyword.
+
+    Args:
+        network: the restoring network.
+        weights: its checkpoint. A training record beside it names the prior used in training.
+        name: a prior of params.yaml; None for the one in the record or of shipped weights, or for
+            the G-buffers beside the frames.
+        device: the device that computes the prior.
+        masks: instead of `name`, an entry of `masks` in params.yaml, or that entry's prior. It may
+            differ from the prior in the record.
+
+    Raises:
+        VSRError: a prior is given but the network uses none or was trained with another; a needed
+            prior is not named; or it cannot be computed from footage.
+    """
+    from pydantic import TypeAdapter
+
+    from pipelines import params
+    from pipelines.priors import computed
+
+    if masks is not None and name is not None:
+        raise VSRError("--masks and --prior exclude each other: choose one.")
+    if masks is not None and "masks" not in network.priors:
+        raise VSRError(f"{network.name} is not guided by masks: omit --masks.")
+    if not network.priors:
+        if name is not None:
+            raise VSRError(f"{network.name} uses no prior: omit --prior.")
+        return lambda clip: (clip.frames(), {})
+    published = registered(network, weights)
+    if published and published.file in _INEFFECTIVE_PRIORS:
+        say(_INEFFECTIVE_PRIORS[published.file])
+    if name is None and masks is None:
+        if "motion" in network.priors:
+            return partial(_with_gbuffers, network, set())
+        if published and published.prior:
+            return _computing(
+                network, TypeAdapter(computed.Model).validate_python(published.prior), device
+            )
+    config = params.load()
+    usable_priors = config.priors_of(network.priors)
+    trained_prior = _trained_prior(weights)
+    if masks is not None:
+        segmenters = {prior: prior for prior in config.priors_of(("masks",))}
+        name = params.entry(
+            "masks", segmenters | {key: entry.prior for key, entry in config.masks.items()}, masks
+        )
+        trained_prior = None
+    kinds = " and ".join(network.priors)
+    if not usable_priors or (trained_prior and trained_prior["kind"] == "rendered"):
+        raise VSRError(
+            f"{network.name} needs {kinds} from a renderer, which cannot be computed from footage: "
+            "test it on a rendered corpus."
+        )
+    if name is None and trained_prior:
+        name = str(trained_prior["name"])
+    if name is None:
+        raise VSRError(
+            f"{network.name} is guided by {kinds}: choose a prior with --prior, one of "
+            f"{', '.join(usable_priors)}."
+        )
+    model = params.entry("prior", usable_priors, name)
+    _check_prior(trained_prior, name, model)
+    return _computing(network, model, device)
+
+
+def _computing(
+    network: Network, model: params.MaskModel | params.FlowModel, device: str
+) -> Guiding:
+    from pipelines.priors import computed
+
+    worker = computed.worker(model, device)
+    return lambda clip: computed.with_priors(worker, network.priors, clip.frames(), clip.size)
+
+
+def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
+    """The frames of a rendered clip, and its priors from the G-buffer file beside each frame.
+
+    Reports motion vectors that do not fit, unless the clip is among the `checked`, and adds it.
+    """
+    from pipelines.clips.corpora import own
+    from pipelines.priors import computed
+
+    if not isinstance(clip, Footage) or not clip.files:
+        raise VSRError(
+            f"{network.name} needs G-buffers from a renderer: give a folder of frames, each with "
+            "an EXR or NPZ file of the same name."
+        )
+    folder = Folder(clip.files[0].parent)
+    frames = Frames(folder, tuple(file.name for file in clip.files))
+    rendered = own.with_buffers(frames, folder.entries().files, "or choose other weights")
+    if clip.path not in checked:
+        checked.add(clip.path)
+        _check_motion(clip, rendered)
+    buffers = (rendered.read_buffers(file, clip.size) for file in rendered.buffers)
+    return clip.frames(), computed.by_kind(buffers, network.priors)
+
+
+def _check_motion(clip: Footage, rendered: Frames) -> None:
+    from pipelines.priors.motion_vectors import misfit, spread
+
+    pairs = []
+    for t in spread(clip.count):
+        before, frame = replace(clip, files=clip.files[t - 1 : t + 1]).frames()
+        buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
+        pairs.append((before, frame, buffers["flow_backward"]))
+    if fault := misfit(pairs):
+        say(f"{clip.path.name}: {fault}.")
+
+
+DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}
+"""The adaptation settings of weights that have none: Ada-VSR's, with our estimate of the blur."""
+
+
+def adapting(network: Network, weights: Path | None, steps: int | None, device: str) -> Adapting:
+    """Return a function `(clip, max_frames)` that gives the network adapted to that clip.
+
+    It adapts on at most `max_frames` frames. If neither the training record nor `steps` asks for
+    adaptation, or the clip does not allow it, it gives the network unchanged. Shipped weights
+    never ask for it, because a soft scene can pass for a blurred one.
+
+    Args:
+        network: the restoring network.
+        weights: its checkpoint. A training record beside it holds the adaptation settings.
+        steps: overrides the number of adaptation steps in the record; 0 for no adaptation.
+        device: the device to adapt on. The CPU stands in for Apple's GPU, which lacks the gradient
+            of deformable convolution.
+    """
+    from pipelines import params
+    from pipelines.training import saved_network
+
+    record = _record(weights)
+    settings = saved_network.adaptation(record) if record else None
+    published = registered(network, weights) if steps and settings is None else None
+    if published and published.adaptation:
+        settings = params.Adaptation.model_validate(published.adaptation)
+    if steps is not None and steps > 0:
+        settings = params.Adaptation.model_validate(
+            {**(settings.model_dump() if settings else DEFAULT), "steps": steps}
+        )
+    if settings is None or steps == 0:
+        return lambda clip, most: network
+    if settings.kernel == "oracle":  # the degradation of footage is unknown
+        settings = settings.model_copy(update={"kernel": "estimated"})
+    if device == "mps":
+        say("Apple's GPU lacks some gradients: adapting on the CPU, then restoring on the GPU.")
+        device = "cpu"
+
+    def adapted_to(clip: Clip, most: int) -> Network:
+        from pipelines.restoring.adaptation import Unadaptable, adaptation_range, adapted
+
+        span = adaptation_range(clip.count, most)
+        frames = list(islice(clip.frames(), span.start, span.stop))
+        try:
+            student = adapted(network, frames, settings, device)
+        except Unadaptable as error:
+            say(f"Restoring with the weights as they are, because {error.reason}.")
+            return network
+        if student is network:
+            say("No blur was found to adapt to: restoring with the weights as they are.")
+        elif settings.kernel == "diagnosed":
+            say("Adapted to the clip's blur. If its softness is intended, give --adapt 0.")
+        return student
+
+    return adapted_to
+
+
+def registered(network: Network, weights: Path | None) -> Published | None:
+    """The registered weights with this file's bytes, if they say how they are to be used."""
+    if weights is None or network.name not in registry.names():
+        return None
+    for known in registry.weights(network.name).values():
+        if (known.prior or known.adaptation or known.window or known.scales) and sha256(
+            weights
+        ) == known.sha256:
+            return known
+    return None
+
+
+def scales_of(network: Network, weights: Path | None) -> tuple[float, float] | None:
+    """The range of scales that weights for any scale were trained for, if it is known."""
+    if not network.any_scale:
+        return None
+    known = registered(network, weights)
+    return known.scales if known else trained_scales((_record(weights) or {}).get("trained_on"))
+
+
+def scale_notes(scales: tuple[float, float] | None, scale: float) -> tuple[str, ...]:
+    """A warning if a scale is outside the range of `scales_of`."""
+    if scales is None or 0.98 * scales[0] <= scale <= 1.02 * scales[1]:  # sides are rounded
+        return ()
+    return (
+        f"these weights were trained for the scales {scales[0]:g} to {scales[1]:g}, and may make "
+        f"the video worse at {scale:.3g}: compare with `vsr preview`, or lower --strength",
+    )
+
+
+def _record(weights: Path | None) -> Record | None:
+    """The training record beside a checkpoint; None if there is none."""
+    from pipelines.training import saved_network
+
+    if (
+        weights is None
+        or weights.name != saved_network.WEIGHTS
+        or not (weights.parent / saved_network.RECORD).is_file()
+    ):
+        return None
+    return saved_network.read(weights.parent)
+
+
+def _trained_prior(weights: Path | None) -> PriorRecord | None:
+    """The prior that a checkpoint was trained with, from its training record; None if unknown."""
+    record = _record(weights)
+    return record.get("prior") if record else None
+
+
+def _check_prior(
+    trained: PriorRecord | None, name: str, model: params.MaskModel | params.FlowModel
+) -> None:
+    """Check that a prior uses the same model as the one in training; its name may differ.
+
+    Raises:
+        VSRError: the models differ.
+    """
+    from pipelines import weights
+
+    provenance = weights.provenance(model)
+    if trained is None or trained["model"] == provenance:
+        return
+    expected, actual = (
+        ", ".join(f"{key} {value}" for key, value in (model or {}).items())
+        for model in (trained["model"], provenance)
+    )
+    raise VSRError(
+        f"the network was trained with the prior {trained['name']} ({expected}), but {name} is "
+        f"another one ({actual}): choose the first with --prior."
+    )

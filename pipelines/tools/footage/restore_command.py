@@ -1,0 +1,193 @@
+"""Restores footage from SRC to DST: checks the inputs first, and resumes an interrupted run.
+
+`cli/restore.py` parses the options, and this module calls `inputs`, `journal`, `estimate` and
+`outputs`. The last takes frames from `restorer`, which runs `pipelines.restoring` on the passes and
+tiles of `pieces`. With `--cluster`, `cluster` sends them to `pipelines.runtime.ray.ordered`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import ExitStack
+from dataclasses import asdict, replace
+from fractions import Fraction
+from pathlib import Path
+
+from pipelines.clips import media
+from pipelines.clips.media import Footage, Writing
+from pipelines.clips.media.destination import lost_metadata
+from pipelines.support.errors import VSRError
+from pipelines.support.progress import Progress
+from pipelines.tools.footage.cluster import ClusterRestorer, Workers
+from pipelines.tools.footage.estimate import announce, forecast
+from pipelines.tools.footage.folders import each_clip, say
+from pipelines.tools.footage.inputs import open_lr
+from pipelines.tools.footage.journal import Comparison, Journal, file_stamp
+from pipelines.tools.footage.model import Model
+from pipelines.tools.footage.options import FileOptions
+from pipelines.tools.footage.outputs import write_restored
+from pipelines.tools.footage.restorer import Restorer
+
+UNCHANGED_FRAMES = ("codec", "crf", "fps", "no_sound", "report", "exclude")
+"""The options that do not affect the restored frames, and so are not in the resume key."""
+
+ADDED = (
+    "masks",
+    "channels_last",
+    "height",
+    "width",
+    "start",
+    "end",
+    "deinterlace",
+    "fields",
+    "levels",
+    "prompt",
+)
+"""Options that an earlier release lacked.
+
+They enter the resume key only when set, so that release's partial outputs still resume.
+"""
+
+
+def restore_files(
+    model: Model,
+    source: str | Path,
+    destination: str | Path,
+    options: FileOptions | None = None,
+    workers: Workers | None = None,
+) -> dict[str, Comparison | None]:
+    """Restore footage as `vsr restore` does. Repeating an interrupted call resumes it.
+
+    Args:
+        model: the result of `load`.
+        source: a video, an image, a folder of frames, or a folder of clips.
+        destination: the file or folder to write. Existing outputs are never replaced.
+        options: the other options of the command.
+        workers: those of --cluster; None to restore in this process.
+
+    Returns:
+        The source-to-output comparison of each clip, keyed by clip name, as --report writes it;
+        None for a clip that an earlier run finished without leaving one.
+
+    Raises:
+        VSRError: the footage cannot be read, or does not fit the options or the network. If one
+            clip of a folder fails, the others are finished first.
+    """
+    source, destination = Path(source), Path(destination)
+    options = options or FileOptions()
+    writing = Writing(
+        codec=options.codec, crf=options.crf, fps=parse_fps(options.fps), silent=options.no_sound
+    )
+    restorer = ClusterRestorer(model, options, workers) if workers else Restorer(model, options)
+    identity = _identity(replace(model, device=restorer.device), options)
+    journal = Journal(destination, options.report)
+
+    unreadable: dict[str, str] = {}
+    deep = not model.network.priors
+    clips = open_lr(source, destination, options, writing.fps, deep, unreadable)
+    for name, reason in unreadable.items():
+        say(f"{name} is left out: {reason}")
+
+    sizes = {
+        name: restorer.sizes(clip, media.side_multiples(destination, clip, writing))
+        for name, clip in clips.items()
+    }
+    for note in dict.fromkeys(note for size in sizes.values() for note in size.notes):
+        say(f"{note}.")
+
+    targets = journal.resume(clips, identity, writing, lambda clip: sizes[clip.name].written)
+    _check_used(targets, options.fps, options.codec, options.crf)
+    skipped = journal.finished
+    remaining = {name: clip for name, clip in clips.items() if name not in skipped}
+    for name, clip in remaining.items():
+        _say_differences(clip, targets[name])
+    if skipped:
+        say(f"{len(skipped)} of {len(clips)} clips are already in {destination}.")
+
+    # The alpha channel of a transparent clip is restored like a second clip.
+    workload = [
+        (clip.count, clip.size) for clip in remaining.values() for _ in range(1 + clip.transparent)
+    ]
+    announce(model, workload, restorer.divider.asked)
+    job = [(clip, sizes[name]) for name, clip in remaining.items()]
+    pace = None if workers else forecast(restorer, job)
+    if workers:
+        say(f"--cluster: restoring on {workers.device}, {workers.count} parts at a time.")
+
+    def restore_clip(clip: Footage, progress: Progress) -> None:
+        comparison = write_restored(
+            restorer, clip, sizes[clip.name], destination, writing, identity, progress, pace
+        )
+        journal.record(clip, comparison)
+
+    total_frames = sum(model.network.output_frames(clip.count) for clip in remaining.values())
+    with journal.recording(), ExitStack() as stack:
+        if isinstance(restorer, ClusterRestorer):
+            stack.enter_context(restorer.expecting(job))
+        each_clip(remaining, destination, restore_clip, total_frames, unreadable)
+    return journal.finished
+
+
+def _say_differences(clip: Footage, target: media.Target) -> None:
+    """Tell the user which tracks, colours and metadata of a clip its output changes or drops."""
+    for note in target.plan.notes if target.plan else ():
+        say(f"{clip.path.name}: {note}.")
+    if lost := lost_metadata(clip, target):
+        say(f"{clip.path.name}: not kept: its {', '.join(lost)}.")
+
+
+def _identity(model: Model, options: FileOptions) -> dict[str, object]:
+    """The resume key: the weights, device and options that the restored frames depend on.
+
+    An interrupted run is resumed only if its key is the same.
+    """
+    key = {name: value for name, value in asdict(options).items() if name not in UNCHANGED_FRAMES}
+    key |= {
+        "weights": model.checkpoint and file_stamp(model.checkpoint),
+        "method": model.method,
+        "prompt": model.prompt,
+        "device": model.device,
+        "precision": model.speed.precision,
+        "compile_network": model.speed.compile,
+        "channels_last": model.speed.channels_last,
+    }
+    # Like the options in ADDED, these two enter the key only when set; but 0 counts as set.
+    if options.strength is None:
+        del key["strength"]
+    if model.denoise is not None:
+        key["denoise"] = model.denoise
+    return {name: value for name, value in sorted(key.items()) if value or name not in ADDED}
+
+
+def _check_used(
+    targets: Mapping[str, media.Target], fps: str | None, codec: str | None, crf: int | None
+) -> None:
+    """Reject --fps, --codec and --crf if no target is a video that they apply to."""
+    if fps is not None and not any(target.coding for target in targets.values()):
+        raise VSRError(
+            "--fps sets the rate of a video that is made from images, and a video keeps its own: "
+            "leave it out, or double the frame rate with --weights ada_lite."
+            if any(target.plan for target in targets.values())
+            else "--fps is for videos that are made from frames, and there are none: leave it out, "
+            "or name DST like a video."
+        )
+    if (codec, crf) != (None, None) and not any(
+        target.coding or target.plan for target in targets.values()
+    ):
+        raise VSRError(
+            "--codec and --crf are for videos, and only frames are written: leave them out, or "
+            "name DST like a video."
+        )
+
+
+def parse_fps(text: str | None) -> Fraction | None:
+    """Parse --fps, such as `24` or `30000/1001`, as a positive fraction; None if it is unset."""
+    if text is None:
+        return None
+    try:
+        rate = Fraction(text)
+    except (ValueError, ZeroDivisionError):
+        rate = Fraction(0)
+    if rate <= 0:
+        raise VSRError(f"--fps is {text}: give frames per second, e.g. 24 or 30000/1001.")
+    return rate

@@ -6,6 +6,7 @@ user can fix are raised as `VSRError`.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
+from pipelines.support import logs
 from pipelines.support.arguments import converting
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage import degrade_command, restore_command, score_command
@@ -49,6 +51,9 @@ __all__ = [
     "score",
     "score_files",
 ]
+
+if not logging.root.handlers:  # otherwise the program has chosen where messages go
+    logs.configure()
 
 load = converting(loading.load)
 degrade_files = converting(degrade_command.degrade_files)

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import argparse
 import gc
+import logging
 import os
 import shutil
+import sys
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import hook, lineage
-from pipelines.support import checkout
+from pipelines.runtime.dvc import hook, integrity, lineage
+from pipelines.support import checkout, logs
 from pipelines.support.cpu import freeze_objects
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
 from stages import STARTED
+
+log = logging.getLogger(__name__)
 
 ROOT = params.ROOT
 SPLIT_HELP = "only the clips of this split"
@@ -27,7 +32,7 @@ def main(
     """Run a stage from the command line: `python -m stages.<stage> --<argument> NAME …`.
 
     An error that the user can fix is printed as one sentence, with exit status 1
-    (see `translate_errors`).
+    (see `translate_errors`). Its traceback and all output are in the stage's log, which it names.
 
     Args:
         work: the stage's function; receives the parsed arguments.
@@ -42,10 +47,26 @@ def main(
         parser.add_argument(f"--{argument}", required=True, metavar="NAME")
     for argument, text in optional.items():
         parser.add_argument(f"--{argument}", help=text)
-    with translate_errors():
-        parsed = parser.parse_args()
-        checkout.use_networks(params.workspace() / checkout.NETWORKS)
-        work(parsed)
+    logs.configure()
+    with ExitStack() as stack:
+        with translate_errors():
+            parsed = parser.parse_args()
+            root = params.workspace()
+            file = logs.file_of(
+                os.environ.get("DVC_STAGE", Path(sys.argv[0]).stem).rpartition(":")[2]
+            )
+            stack.enter_context(logs.copy_output(root / file))
+        try:
+            with translate_errors(), integrity.session(root):
+                checkout.use_networks(root / checkout.NETWORKS)
+                work(parsed)
+        except SystemExit as ended:
+            if isinstance(ended.code, str):
+                ended.code += f" Log: {file}"
+            raise
+        except Exception:
+            log.exception("error: the stage failed unexpectedly. Log: %s", file)
+            raise SystemExit(1) from None
     freeze_objects()  # shortens the collection at exit, which takes up to a second with torch
 
 
@@ -66,6 +87,7 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
         raise VSRError(
             f"{name}: {' and '.join(edited)} changed while the stage was starting: run it again."
         )
+    integrity.check_inputs(ROOT, stage.inputs)
     lineage.start_work(stage)
     return stage, loaded
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+import logging
 from argparse import Namespace
 from functools import partial
 
@@ -18,6 +18,8 @@ from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.trial import sample
 from stages.common import ROOT, begin, data, end, main
+
+log = logging.getLogger("stages.given")
 
 
 def run(arguments: Namespace) -> None:
@@ -49,7 +51,7 @@ def run(arguments: Namespace) -> None:
             for warning in misalignment.warnings(
                 stored, "LR frames", pairs.stated(corpus), f"corpora.{name}"
             ):
-                print(f"given {name}: {warning}", file=sys.stderr)
+                log.warning(f"given {name}: {warning}")
     else:
         assemble(stage.work, [], out)
     end(stage)

@@ -6,7 +6,7 @@ with their buffers.
 
 from __future__ import annotations
 
-import sys
+import logging
 from argparse import Namespace
 from functools import partial
 
@@ -21,6 +21,8 @@ from pipelines.runtime.ray import store_builder
 from pipelines.runtime.trial import sample
 from stages.common import ROOT, begin, data, end, main, prior_store
 
+log = logging.getLogger("stages.ingest")
+
 
 def ingest(arguments: Namespace) -> None:
     """Write a corpus to `data/hr/<corpus>`, and its flow and buffers to `data/truth/<corpus>`.
@@ -34,7 +36,7 @@ def ingest(arguments: Namespace) -> None:
     if sample.link_ingested(stage, loaded, name):
         return end(stage)
     if not isinstance(corpus, params.Embedded):
-        print(f"ingest {name}: listing the clips of {corpus.source}", file=sys.stderr, flush=True)
+        log.info(f"ingest {name}: listing the clips of {corpus.source}")
     listed = readers.list_clips(corpus, ROOT)
     taken = sample.names(ROOT, loaded, name, listed)
     hr_clips = [clip for clip in listed if clip.name in taken]
@@ -66,12 +68,12 @@ def ingest(arguments: Namespace) -> None:
     if isinstance(corpus, params.Footage | params.Pairs | params.Unpaired):
         for clip in Store(data("hr", name)).clips.values():
             for note in clip.attributes.parameters.get("notes", []):
-                print(f"{clip.attributes.source}: {note}.", file=sys.stderr)
+                log.warning(f"{clip.attributes.source}: {note}.")
     if corpus.kind in ("gbuffers", "rdg"):
         for stores in outputs, rendered:
             frames, buffers = (Store(path) for path, _ in stores.values())
             for fault in motion_vectors.misfits(frames, buffers):
-                print(fault, file=sys.stderr)
+                log.warning(fault)
     end(stage)
 
 

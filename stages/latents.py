@@ -41,6 +41,7 @@ def run(arguments: Namespace) -> None:
             label=f"latents {name}",
             lengths=lr.lengths(),
             gpus=place.gpus,
+            here=place.here,
             verify=partial(verify, stage),
         )
     record = {**saved_network.read(start), LATENTS: f"{entry.corpus}/{entry.degradation}"}

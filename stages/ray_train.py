@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 
 from models import Network
@@ -14,6 +15,7 @@ from pipelines.runtime.ray import devices_used, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.tracking import tracked
+from pipelines.support import settings
 from pipelines.support.notes import show
 from pipelines.training import saved_network
 from pipelines.training.loop import Task
@@ -69,7 +71,7 @@ def train(
         "params": recorded_params,
         "notes": all_notes(schedule.iterations, []),
     }
-    with connect():
+    with nullcontext() if settings.IN_PROCESS.get() else connect():
         run = tracked.training(record, stage.inputs, loaded)
         with run.working():
             state = load(

@@ -18,6 +18,7 @@ import pytest
 
 from pipelines.clips.store import Store
 from pipelines.runtime.processes import descendants
+from pipelines.support import logs
 from pipelines.support.cpu import prepare_process
 from tests.support import moving
 
@@ -41,6 +42,7 @@ os.environ |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localh
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
 
 prepare_process()
+logs.configure()
 
 for number, handler in (
     (signal.SIGINT, signal.default_int_handler),

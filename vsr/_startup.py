@@ -43,7 +43,9 @@ def in_workspace() -> None:
     sys.path.sort(key=_shadows)  # the user's own stages keep their `PYTHONPATH`
     try:
         from pipelines.runtime.dvc import hook
+        from pipelines.support import logs
 
+        logs.configure()
         hook.prepare(root, words)
         hook.guard_transfers(root, words)
         if "repro" in words and not any(map(_shadows, sys.path)):  # a fork would keep that folder

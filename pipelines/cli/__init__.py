@@ -7,17 +7,32 @@ called, so that `vsr --help` is fast.
 from __future__ import annotations
 
 import io
+import os
 import sys
 from collections.abc import Callable
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
+from pipelines.support import logs, settings
 from pipelines.support.exits import translate_errors
 from pipelines.support.system import require_posix
 
 if TYPE_CHECKING:
     import typer
 
-_POSIX_ONLY = {"add", "clean", "doctor", "init", "jobs", "migrate", "repro", "submit", "tune", "ui"}
+_POSIX_ONLY = {
+    "add",
+    "clean",
+    "debug",
+    "doctor",
+    "init",
+    "jobs",
+    "migrate",
+    "repro",
+    "submit",
+    "tune",
+    "ui",
+}
 """The commands that run stages, or prepare and lock workspaces for them."""
 
 
@@ -26,6 +41,10 @@ def main() -> None:
     if isinstance(sys.stdout, io.TextIOWrapper):
         # File names can contain bytes that are not valid text.
         sys.stdout.reconfigure(errors="backslashreplace")
+    if "--debug" in takewhile("--".__ne__, sys.argv):  # before or after the subcommand
+        sys.argv.remove("--debug")
+        os.environ[settings.DEBUG.name] = "1"
+    logs.configure()
     with translate_errors():
         _run()
 
@@ -48,6 +67,7 @@ def application() -> typer.Typer:
     import typer  # imported here, so that `translate_errors` handles Ctrl-C during the import
 
     from pipelines.cli.cluster import jobs, submit
+    from pipelines.cli.debug import debug
     from pipelines.cli.diagnose import diagnose, pick
     from pipelines.cli.footage import degrade, export
     from pipelines.cli.help import Group, command_class, description
@@ -73,7 +93,7 @@ def application() -> typer.Typer:
         "Networks and data sets": (weights, card, export_network, fetch),
         "Comparisons in a workspace": (init, add, repro, report, compare, ui, export),
         "A remote cluster": (submit, jobs),
-        "Maintenance": (doctor, migrate, clean, sources),
+        "Maintenance": (doctor, debug, migrate, clean, sources),
     }
     for heading, commands in groups.items():
         for command in commands:

@@ -53,6 +53,10 @@ def options(
             "--version", callback=_print_version, is_eager=True, help="Print the version."
         ),
     ] = False,
+    debug: Annotated[
+        bool,
+        typer.Option("--debug", help="Show the traceback of an error; works with every command."),
+    ] = False,
 ) -> None:
     """The options of `vsr` itself."""
 
@@ -246,8 +250,18 @@ def doctor(
             "that is killed and resumed.",
         ),
     ] = False,
+    verify: Annotated[
+        bool,
+        typer.Option(
+            "--verify",
+            help="Instead, compare the workspace's outputs and DVC's cache with their checksums, "
+            "and repair damaged files from their other copies.",
+        ),
+    ] = False,
 ) -> None:
     """Check that this machine can run the pipeline, and say how to fix what is missing."""
+    if verify:
+        return _verify()
     from pipelines.runtime.doctor import examine, next_step
 
     checks = examine()
@@ -266,6 +280,21 @@ def doctor(
             "checks that are marked NO."
         )
     print(f"\nNext: {next_step()}")
+
+
+def _verify() -> None:
+    from pipelines import params
+    from pipelines.runtime.dvc import integrity, workspace_lock
+
+    root = params.workspace()
+    with workspace_lock.hold(root, "vsr doctor --verify"):
+        count, lost = integrity.verify(root)
+    for file in lost:
+        print(f"damaged: {file}")
+    if lost:
+        stages = " ".join(sorted(set(lost.values())))
+        raise VSRError(f"these files have no other copy: `vsr repro {stages}` makes them again.")
+    print(f"Checked {count:,} files: all are whole now.")
 
 
 def clean() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-import sys
+import logging
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +12,8 @@ from typing import Annotated, TypedDict
 import typer
 
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 
 def fetch(
@@ -64,7 +66,7 @@ def fetch(
             try:
                 motion.published()
             except VSRError as error:  # `check` refuses a study that needs them
-                print(f"warning: {error}", file=sys.stderr)
+                log.warning(f"warning: {error}")
 
 
 def weights(

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import json
 import math
-import platform
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
 import pyarrow as pa
@@ -27,10 +26,18 @@ from pipelines.clips.storage.layout import (
     ClipAttributes,
     Frame,
     from_row,
-    sums,
+    is_whole,
+    stored_array,
 )
-from pipelines.clips.storage.writer import SHARD_BYTES, ClipWriter, assemble, finished, part_path
-from pipelines.support import files
+from pipelines.clips.storage.writer import (
+    SHARD_BYTES,
+    ClipWriter,
+    assemble,
+    extract,
+    finished,
+    part_path,
+)
+from pipelines.support import checks, files
 from pipelines.support.errors import VSRError, check_version, unknown
 
 __all__ = [
@@ -47,6 +54,8 @@ __all__ = [
     "part_path",
 ]
 
+T = TypeVar("T")
+
 _MAX_OPEN = 16
 """Maximum number of shards that a store keeps open when it reads local copies of remote files.
 
@@ -58,7 +67,8 @@ class Store:
     """Reads a clip store.
 
     A store can be pickled and sent to other processes and nodes; each process maps the files
-    itself, see `pipelines.support.files`.
+    itself, see `pipelines.support.files`. A clip is compared with its SHA-256 before its first
+    frame is returned, see `pipelines.support.checks`.
 
     Args:
         path: the store's folder.
@@ -69,26 +79,23 @@ class Store:
 
     def __init__(self, path: Path | str) -> None:
         self.path = Path(path)
-        manifest = files.local(self.path / MANIFEST)
-        if not manifest.is_file():
+        if not files.local(self.path / MANIFEST).is_file():
             raise VSRError(
                 f"{self.path} is not a clip store (no {MANIFEST}): "
                 f"run its stage, or `dvc pull {self.path}`."
             )
-        try:
-            with pq.ParquetFile(manifest) as file:  # `pq.read_table` would import pandas
-                table = file.read()
-        except (pa.ArrowException, OSError) as error:
-            raise _damaged(self.path / MANIFEST, manifest, error) from error
+        table = _open(self.path / MANIFEST, _read_manifest)
         metadata = table.schema.metadata or {}
         check_version("clip store", self.path, json.loads(metadata.get(b"version", b"1")), VERSION)
         self._rows = _Rows(table)
         self.clips: Mapping[str, Clip] = self._rows
         self.about: dict[str, Any] = json.loads(metadata.get(ABOUT, b"{}"))
         self._readers: dict[str, pa.ipc.RecordBatchFileReader] = {}
+        self._inodes: dict[str, int] = {}
+        self._checked: set[str] = set()
 
     def __getstate__(self) -> dict[str, object]:
-        return {**vars(self), "_readers": {}}
+        return {**vars(self), "_readers": {}, "_checked": set()}
 
     def lengths(self) -> dict[str, int]:
         """The frame count of each clip, in manifest order. Unlike `clips`, it decodes no rows."""
@@ -175,18 +182,33 @@ class Store:
         scale = self._metadata(clip, column).get(b"scale")
         return float(scale) if scale else None
 
+    def extract(self, clip: str, folder: Path) -> None:
+        """Copy a clip into a folder of finished clips, for `assemble`."""
+        row = self.clip(clip)
+        self._check(row)
+        extract(self._reader(row.file), row, folder)
+
+    def _check(self, clip: Clip) -> None:
+        if clip.name in self._checked:
+            return
+        path = self.path / clip.file
+        reader = self._reader(clip.file)
+        # The inode tells a repaired file from the damaged one, which this process may still map.
+        key = f"{path} {self._inodes[clip.file]} {clip.first} {clip.sha256}"
+        if not checks.passes(key, lambda: is_whole(reader, clip)):
+            repaired = checks.repair(path)
+            self._readers.pop(clip.file, None)
+            if not (repaired and is_whole(self._reader(clip.file), clip)):
+                raise VSRError(f"clip {clip.name!r} in {path} is damaged: {checks.REMEDY}")
+        self._checked.add(clip.name)
+
     def _reader(self, file: str) -> pa.ipc.RecordBatchFileReader:
-        if file not in self._readers:
-            local_path = files.local(self.path / file)
-            try:
-                self._readers[file] = pa.ipc.open_file(
-                    pa.memory_map(str(local_path)), options=READ_OPTIONS
-                )
-            except (pa.ArrowException, OSError) as error:
-                raise _damaged(self.path / file, local_path, error) from error
+        if (reader := self._readers.get(file)) is None:
+            reader, self._inodes[file] = _open(self.path / file, _map_shard)
+            self._readers[file] = reader
             if files.is_remote() and len(self._readers) > _MAX_OPEN:
                 del self._readers[next(iter(self._readers))]
-        return self._readers[file]
+        return reader
 
     def _metadata(self, clip: str, column: str) -> dict[bytes, bytes]:
         if column not in self.columns(clip):
@@ -199,18 +221,13 @@ class Store:
             raise VSRError(
                 f"clip {clip!r} of {self.path} has no frame {index}: it has {row.frames}."
             )
+        self._check(row)
         metadata = self._metadata(clip, column)
-        dtype = metadata[b"dtype"].decode()
         batch = self._reader(row.file).get_batch(row.first + index)
-        shape = batch.column(f"{column}.shape")[0].as_py()
-        raw = batch.column(column).buffers()[2]
-        if dtype == "bool":
-            count = math.prod(shape)
-            return (
-                np.unpackbits(np.frombuffer(raw, np.uint8), count=count).astype(bool).reshape(shape)
-            )
-        array = np.frombuffer(raw, dtype, count=math.prod(shape)).reshape(shape)
-        return sums(array) if b"predictor" in metadata else array
+        array, shape = stored_array(batch, column, metadata)
+        if metadata[b"dtype"] == b"bool":
+            return np.unpackbits(array, count=math.prod(shape)).astype(bool).reshape(shape)
+        return array
 
     def _decode(self, view: np.ndarray, clip: str, column: str) -> np.ndarray:
         if view.dtype != np.int16:
@@ -258,12 +275,23 @@ class _Rows(Mapping[str, Clip]):
         ]
 
 
-def _damaged(path: Path, here: Path, error: Exception) -> VSRError:
-    if here != path:
-        return VSRError(
-            f"the copy of {path} on {platform.node()} cannot be read ({error}): "
-            f"remove {here.parent} there and run the command again."
-        )
-    return VSRError(
-        f"{path} cannot be read ({error}): remove {path.parent} and run its stage again."
-    )
+def _read_manifest(path: Path) -> pa.Table:
+    with pq.ParquetFile(path) as file:  # `pq.read_table` would import pandas
+        return file.read()
+
+
+def _map_shard(path: Path) -> tuple[pa.ipc.RecordBatchFileReader, int]:
+    """A reader of an Arrow file, and the file's inode."""
+    inode = path.stat().st_ino
+    return pa.ipc.open_file(pa.memory_map(str(path)), options=READ_OPTIONS), inode
+
+
+def _open(path: Path, read: Callable[[Path], T], repair: bool = True) -> T:
+    """Read a file of a store, once more if it is damaged and can be repaired."""
+    local = files.local(path)
+    try:
+        return read(local)
+    except (pa.ArrowException, OSError) as error:
+        if repair and checks.repair(path):
+            return _open(path, read, repair=False)
+        raise VSRError(f"{path} cannot be read ({error}): {checks.REMEDY}") from error

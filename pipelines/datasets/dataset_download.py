@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import shutil
 import sys
 from pathlib import Path
@@ -12,9 +13,11 @@ from rich.console import Console
 from pipelines.clips import readers
 from pipelines.datasets import archives, locations
 from pipelines.datasets.registry import Archive, Dataset
-from pipelines.support import digests, downloads
+from pipelines.support import atomic, digests, downloads
 from pipelines.support.atomic import temporary_path
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 
 def check(dataset: Dataset, folder: Path) -> None:
@@ -89,9 +92,9 @@ def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path
                 f"or get {dataset.folder} from {dataset.page} and put the archive at "
                 f"{home / archive.file}, or the unpacked folder at $VSR_DATA/{dataset.folder}."
             ) from error
-        partial.rename(file)
+        atomic.replace(partial, file)
     if archive.sha256:
-        print(f"comparing the checksum of {archive.file}", file=sys.stderr, flush=True)
+        log.info(f"comparing the checksum of {archive.file}")
         if (actual := digests.sha256(file)) != archive.sha256:
             fault = (
                 f"{file} is not the published archive (its sha256 starts with {actual[:12]}, not "
@@ -102,7 +105,7 @@ def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path
 
 
 def _unpack(file: Path, folder: Path, downloaded: bool) -> None:
-    print(f"unpacking {file.name}", file=sys.stderr, flush=True)
+    log.info(f"unpacking {file.name}")
     count = 0
     with Console(file=sys.stderr, quiet=not sys.stderr.isatty()).status("") as status:
 

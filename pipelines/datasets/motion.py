@@ -11,7 +11,7 @@ import filelock
 from pipelines.clips.corpora import vimeo90k
 from pipelines.clips.lists import numbered_clips
 from pipelines.clips.places import Folder
-from pipelines.support import downloads
+from pipelines.support import atomic, downloads
 from pipelines.support.errors import VSRError
 
 _ADDRESS = "https://raw.githubusercontent.com/XPixelGroup/BasicSR/master/basicsr/data/meta_info"
@@ -38,7 +38,7 @@ def published() -> dict[str, str]:
                         f"protocols by motion need {url}, which cannot be downloaded ({error}): "
                         f"put that file into {folder}."
                     ) from error
-                partial.rename(file)
+                atomic.replace(partial, file)
         clips = {name.replace("/", "_") for name in numbered_clips(Folder(folder), file.name)}
         if len(clips) != count:
             raise VSRError(f"{file} names {len(clips):,} clips instead of {count:,}: delete it.")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import logging
 import re
-import sys
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -34,6 +34,8 @@ from pipelines.restoring.passes import (
 from pipelines.restoring.speed import Speed, accelerate, running
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 OUT_OF_MEMORY = re.compile(
     r"can't allocate memory|bad[_ ]alloc|"
@@ -315,11 +317,7 @@ def with_offloading(
         if device == "cpu" or not parts:
             raise
     # Outside the handler, whose traceback holds the tensors of the first attempt.
-    print(
-        "note: a clip does not fit the GPU, so its features are held in host memory.",
-        file=sys.stderr,
-        flush=True,
-    )
+    log.warning("note: a clip does not fit the GPU, so its features are held in host memory.")
     for part in parts:
         part.offloads = True
     try:

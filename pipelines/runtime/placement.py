@@ -11,7 +11,7 @@ from pathlib import Path
 from pipelines.clips.store import Store
 from pipelines.runtime import resources
 from pipelines.runtime.ray import devices_used
-from pipelines.support import cuda, settings
+from pipelines.support import cuda, numerics, settings
 from pipelines.support.cpu import importing_torch
 
 SMALL = settings.SMALL_SECONDS.name
@@ -47,6 +47,7 @@ def placed(
     """Choose where a stage's workers run, and stay connected to Ray in the block if they use it.
 
     However small the work is, it goes to Ray if the user has set a cluster or it can use a GPU.
+    With `VSR_IN_PROCESS`, no work does.
 
     Args:
         seconds: the estimated time on one core; None if unknown.
@@ -59,10 +60,15 @@ def placed(
             `cluster.gpu_share`.
     """
     resources.cores()  # a wrong setting is reported whatever the size of the work
+    if settings.IN_PROCESS.get():
+        if gpu := network and may_use_gpu():
+            numerics.configure_inference()
+        yield _noted(Place("cuda" if gpu else "cpu", 0.0, here=True), work)
+        return
     threshold = settings.SMALL_SECONDS.get()
     small = seconds is not None and seconds < threshold
     local = os.environ.get("RAY_ADDRESS", "") in ("", settings.OWN_CLUSTER.get())
-    if small and local and not (network and _may_use_gpu()):
+    if small and local and not (network and may_use_gpu()):
         yield _noted(Place("cpu", 0.0, here=True), work)
         return
     from pipelines.runtime.ray import cluster  # Ray takes a second to import
@@ -93,7 +99,8 @@ def _noted(place: Place, work: Path | None) -> Place:
     return place
 
 
-def _may_use_gpu() -> bool:
+def may_use_gpu() -> bool:
+    """Whether `VSR_GPUS` asks for a GPU or, without it, this machine has a usable one."""
     if (wanted := resources.wanted_gpus()) is not None:
         return wanted > 0
     with importing_torch():

@@ -5,22 +5,24 @@
 
 from __future__ import annotations
 
-import os
-import sys
+import logging
 import traceback
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cache
 from typing import Generic, Protocol, TypeVar
 
 from pipelines.runtime.resources import cores, parallel_stages
 from pipelines.runtime.trial import ledger
+from pipelines.support import settings
 from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError, mistake
-from pipelines.support.patching import with_items
+from pipelines.support.numerics import one_thread
 from pipelines.support.progress import Progress, listening
+
+log = logging.getLogger(__name__)
 
 Job = TypeVar("Job")
 Result = TypeVar("Result")
@@ -104,8 +106,8 @@ def run_here(
             raise VSRError(reason(error, traceback.format_exc())) from error
 
     frames = sum(lengths[clip] for clip in jobs) if lengths else None
-    with _one_thread(), ExitStack() as stack, Progress(label, len(jobs), frames) as progress:
-        if ahead and share > 1:
+    with one_thread(), ExitStack() as stack, Progress(label, len(jobs), frames) as progress:
+        if ahead and share > 1 and not settings.IN_PROCESS.get():
             threads = ThreadPoolExecutor(share)
             stack.callback(threads.shutdown, cancel_futures=True)
             futures |= {
@@ -158,31 +160,9 @@ class ClipCount:
         self._shown = frames
 
 
-@contextmanager
-def _one_thread() -> Iterator[None]:
-    """Limit numerical libraries to one thread during the block, as in a Ray worker.
-
-    This fixes the order of summation, also in libraries that are imported during the block.
-    """
-    import cv2
-
-    with ExitStack() as stack:
-        stack.callback(cv2.setNumThreads, cv2.getNumThreads())
-        cv2.setNumThreads(1)
-        if torch := sys.modules.get("torch"):
-            stack.callback(torch.set_num_threads, torch.get_num_threads())
-            torch.set_num_threads(1)
-        if os.environ.get("OMP_NUM_THREADS") != "1":
-            from threadpoolctl import threadpool_limits
-
-            stack.enter_context(threadpool_limits(1, "blas"))
-        variables = ("OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS")
-        stack.enter_context(with_items(os.environ, dict.fromkeys(variables, "1")))
-        yield
-
-
 def reason(error: Exception, trace: str) -> str:
-    """Why a worker failed, in one line. `trace` is the text of the error's traceback."""
+    """Why a worker failed, in one line. `trace` is the text of the error's traceback, and is logged."""
+    log.debug("a worker failed:\n%s", trace)
     return str(error) if isinstance(error, VSRError) else mistake(error, trace)
 
 

@@ -5,13 +5,15 @@ Ray and the NVIDIA driver also count GPUs that PyTorch cannot use.
 
 from __future__ import annotations
 
+import logging
 import re
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
 from typing import Any
+
+log = logging.getLogger(__name__)
 
 _OLDEST_DRIVER = {"12": 525, "13": 580}
 """The oldest NVIDIA driver that supports each major version of CUDA."""
@@ -108,4 +110,4 @@ def driver_version() -> str | None:
 
 @cache
 def _say_once(line: str) -> None:
-    print(line, file=sys.stderr, flush=True)
+    log.warning(line)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import logging
 import os
 import re
 import shutil
@@ -19,6 +20,8 @@ from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # imported when it is needed, to keep the start of commands and workers short
     import requests
+
+log = logging.getLogger(__name__)
 
 OFFLINE = settings.OFFLINE.name
 
@@ -122,7 +125,7 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
             if total
             else ""
         )
-        print(f"downloading {url}{size}", file=sys.stderr, flush=True)
+        log.info(f"downloading {url}{size}")
         with file.open("ab" if start else "wb") as out:
             out.writelines(_shown(itertools.chain([first], chunks), start, total))
 
@@ -149,11 +152,7 @@ def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[by
             bar.update(task, completed=done)
             if not terminal and time.monotonic() - last_printed > _INTERVAL:
                 last_printed = time.monotonic()
-                print(
-                    f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}",
-                    file=sys.stderr,
-                    flush=True,
-                )
+                log.info(f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}")
 
 
 def _reason(error: requests.RequestException) -> str:

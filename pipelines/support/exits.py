@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import errno
 import getpass
+import logging
 import os
 import signal
 import sys
@@ -17,6 +18,8 @@ from types import TracebackType
 
 from pipelines.support.errors import VSRError
 from pipelines.support.system import POSIX
+
+log = logging.getLogger(__name__)
 
 _DISK_FULL = {errno.ENOSPC, errno.EDQUOT}
 _UNUSABLE_PATH = {
@@ -57,17 +60,10 @@ def translate_errors() -> Iterator[None]:
             if ended.code in _SIGNAL_STATUSES:  # typer turns Ctrl-C into this exception too
                 print(_INTERRUPTED, file=sys.stderr)
             raise
-        except VSRError as error:
-            raise SystemExit(f"error: {error}") from error
-        except MemoryError as error:
-            raise SystemExit(
-                "error: this machine has too little free memory: close other programs, or use "
-                "smaller frames."
-            ) from error
-        except OSError as error:
-            message = _message(error)
-            if message is None:
+        except (VSRError, MemoryError, OSError) as error:
+            if (message := _message(error)) is None:
                 raise
+            log.debug("the error's traceback:", exc_info=error)
             raise SystemExit(f"error: {message}") from error
 
 
@@ -106,8 +102,14 @@ def set_hooks() -> None:
     sys.excepthook, sys.unraisablehook = _excepthook, _unraisablehook
 
 
-def _message(error: OSError) -> str | None:
-    """The message for an error of the operating system, None if the user cannot fix it."""
+def _message(error: VSRError | MemoryError | OSError) -> str | None:
+    """The sentence that reports an error, None if the user cannot fix it."""
+    if isinstance(error, VSRError):
+        return str(error)
+    if isinstance(error, MemoryError):
+        return (
+            "this machine has too little free memory: close other programs, or use smaller frames."
+        )
     where = str(error.filename) if error.filename else None
     if error.errno in _DISK_FULL:
         return (

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-import sys
+import logging
 from collections.abc import Iterable
 from typing import Literal, Self
+
+log = logging.getLogger(__name__)
 
 Level = Literal["info", "warning"]
 
@@ -27,7 +29,7 @@ def show(notes: Iterable[Note]) -> None:
     """Print notes; warnings are marked as such, and go to standard error."""
     for note in notes:
         if note.level == "warning":
-            print(f"warning: {note}.", file=sys.stderr, flush=True)
+            log.warning(f"warning: {note}.")
         else:
             print(f"{note}.", flush=True)
 

@@ -112,6 +112,10 @@ SHORTCUTS = Setting(
     "0 to run DVC and Ray unpatched, or unset it",
     lambda text: text in ("0", "1"),
 )
+# 1 shows the traceback of every error, as `--debug` does.
+DEBUG = Setting("VSR_DEBUG", False, lambda text: text == "1")
+# 1 runs all work of a stage in the stage's own process, without Ray, as `vsr debug` does.
+IN_PROCESS = Setting("VSR_IN_PROCESS", False, lambda text: text == "1")
 # On a cluster's head: the folder in which submitted jobs run.
 JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)  # `runtime/job.py` cannot import it, and repeats it
 
@@ -160,6 +164,8 @@ PARALLEL_STAGES = integer("VSR_PARALLEL_STAGES", 1)
 OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
 # Internal: the workspace whose cells and footage the running command has already recorded.
 REFRESHED = Setting("VSR_REFRESHED", None, str)
+# Internal: set for the stages of `dvc repro --force`, which reuse no finished work.
+FORCED = Setting("VSR_FORCED", False, lambda text: text == "1")
 # Internal: the scratch workspace of `vsr repro --trial`.
 TRIAL = Setting("VSR_TRIAL", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.

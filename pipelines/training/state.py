@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import os
+import zipfile
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -12,6 +13,7 @@ import torch
 from torch import Tensor
 
 from models.checkpoints import trained_weights
+from pipelines.support import atomic
 from pipelines.support.errors import VSRError, check_version
 
 VERSION = 2
@@ -68,7 +70,7 @@ def _write(path: Path, write: Callable[[BinaryIO], object]) -> None:
             write(file)
         if path.exists():
             os.replace(path, _previous(path))
-        os.replace(partial, path)
+        atomic.replace(partial, path)
     except (OSError, RuntimeError) as error:
         # After a failed write, closing the file fails too, and torch raises that error instead.
         partial.unlink(missing_ok=True)
@@ -134,8 +136,21 @@ def _current(stored: dict[str, Any], path: Path) -> State:
     return {"step": stored["step"], "frozen": {}, "learners": {name: {**learner, "scaler": None}}}
 
 
+def is_damaged(file: BinaryIO) -> bool:
+    """Whether a state file fails the CRCs of its ZIP archive, which `torch.load` ignores."""
+    try:
+        with zipfile.ZipFile(file) as archive:
+            return archive.testzip() is not None
+    except (zipfile.BadZipFile, EOFError, ValueError):
+        file.seek(0)
+        return file.read(2) in (b"PK", b"\0\0", b"")  # anything else is no archive at all
+
+
 def _read(path: Path) -> dict[str, object]:
     try:
+        with path.open("rb") as file:
+            if is_damaged(file):
+                raise ValueError("it is damaged")
         return torch.load(path, map_location="cpu", weights_only=True)
     except Exception as error:  # each kind of damage raises a different exception in torch
         reason = " ".join(str(error).split())[:200] or type(error).__name__

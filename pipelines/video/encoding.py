@@ -12,6 +12,7 @@ from typing import Any
 import ffmpeg
 import numpy as np
 
+from pipelines.support import atomic
 from pipelines.support.errors import VSRError, unknown
 from pipelines.video.decoding import matrix_of
 from pipelines.video.frames import (
@@ -270,7 +271,7 @@ def encode(
     partial = path.with_name(f".{path.stem}.{os.getpid()}.partial{path.suffix}")
     try:
         start_encoding(frames, partial, fps, how, path.name)[1].finish()
-        os.replace(partial, path)
+        atomic.replace(partial, path)
     finally:
         partial.unlink(missing_ok=True)
 

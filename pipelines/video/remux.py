@@ -25,6 +25,7 @@ import av
 import ffmpeg
 import numpy as np
 
+from pipelines.support import atomic
 from pipelines.support.errors import VSRError
 from pipelines.video.comparison import compare
 from pipelines.video.encoding import MUXERS, start_encoding
@@ -87,7 +88,7 @@ def remake(
                 planned, cache.resume(frames, done * PART, info.frames), parts, done, cache, target
             )
         report = _assemble(parts, partial, planned, target)
-        os.replace(partial, target)
+        atomic.replace(partial, target)
     except BaseException:
         if cache or any(part.exists() for part in parts):
             for file in work.iterdir():
@@ -186,7 +187,7 @@ def _encode_parts(
 
 def _finish_part(encoder: Sink, partial: Path, part: Path, kept: KeptFrames, end: int) -> None:
     encoder.finish()
-    os.replace(partial, part)
+    atomic.replace(partial, part)
     kept.discard(end)
 
 

@@ -6,6 +6,7 @@ import os
 import tempfile
 from pathlib import Path
 
+from pipelines.support import atomic
 from pipelines.support.digests import sha256 as digest
 from pipelines.support.downloads import Unreachable as Unreachable
 from pipelines.support.downloads import fetch
@@ -43,6 +44,6 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
                 "try again."
             )
         partial.chmod(0o644)
-        partial.replace(target)
+        atomic.replace(partial, target)
     finally:
         partial.unlink(missing_ok=True)

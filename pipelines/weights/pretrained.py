@@ -21,7 +21,7 @@ from models.common import frozen
 from models.common.frozen import LAYOUTS, Source
 from pipelines import params
 from pipelines.params.base import HUB_NAME
-from pipelines.support import digests, downloads, files
+from pipelines.support import atomic, digests, downloads, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, Missing, folders
 
@@ -59,7 +59,7 @@ class _Place:
             if not target.is_file():
                 try:
                     downloads.fetch(self.url + name, partial)
-                    partial.replace(target)
+                    atomic.replace(partial, target)
                 except downloads.Unreachable as error:
                     if not partial.exists() or not partial.stat().st_size:
                         partial.unlink(missing_ok=True)

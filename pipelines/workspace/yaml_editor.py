@@ -7,7 +7,6 @@ actual change in the diff.
 from __future__ import annotations
 
 import math
-import os
 import re
 import tempfile
 import textwrap
@@ -21,6 +20,7 @@ import yaml
 
 from pipelines import params
 from pipelines.params.inheritance import DEFAULTS
+from pipelines.support import atomic
 from pipelines.support.atomic import temporary_path
 from pipelines.support.errors import VSRError
 
@@ -173,7 +173,7 @@ def write(root: Path, texts: Mapping[Path, str]) -> None:
                 newline="\r\n" if b"\r\n" in (root / file).read_bytes() else "\n",
             )
         for file, temporary in building.items():
-            os.replace(temporary, root / file)
+            atomic.replace(temporary, root / file)
     finally:
         for temporary in building.values():
             temporary.unlink(missing_ok=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+import logging
 from argparse import Namespace
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
@@ -25,6 +25,8 @@ from pipelines.support.errors import VSRError, unknown
 from pipelines.support.progress import Progress
 from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
+
+log = logging.getLogger("stages.externals.restore")
 
 Made = Callable[[Clip], tuple[Footage, str]]
 """A function that returns a tool's output for an LR clip, and its name in error messages."""
@@ -63,7 +65,7 @@ def run(arguments: Namespace) -> None:
             output_of = _by_command(name, external, lr, (corpus, degradation), stage.work / "tool")
         restored_clips = _take(name, external, clips, output_of, hr, work, label)
     for warning in _warnings(name, external, restored_clips, guesses):
-        print(f"{label}: {warning}", file=sys.stderr)
+        log.warning(f"{label}: {warning}")
     notes, caveats = _notes(external, restored_clips) if restored_clips else ([], [])
     about = Restored(
         method=name,

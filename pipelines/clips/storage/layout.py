@@ -17,7 +17,9 @@ masks. The files depend on the data alone: they contain no time, host or path.
 
 from __future__ import annotations
 
+import hashlib
 import json
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -89,6 +91,49 @@ def sums(array: np.ndarray) -> np.ndarray:
     for axis in range(min(2, array.ndim)):
         array = np.add.accumulate(array, axis=axis, dtype=np.uint8)
     return array
+
+
+def stored_array(
+    batch: pa.RecordBatch, column: str, metadata: Mapping[bytes, bytes]
+) -> tuple[np.ndarray, tuple[int, ...]]:
+    """One column of a frame's record batch, and its shape. Booleans stay packed.
+
+    `metadata` is that of the column's field.
+    """
+    dtype = metadata[b"dtype"].decode()
+    shape = tuple(batch.column(f"{column}.shape")[0].as_py())
+    raw = batch.column(column).buffers()[2]
+    if dtype == "bool":
+        return np.frombuffer(raw, np.uint8, count=math.ceil(math.prod(shape) / 8)), shape
+    array = np.frombuffer(raw, dtype, count=math.prod(shape)).reshape(shape)
+    return sums(array) if b"predictor" in metadata else array, shape
+
+
+def hash_array(
+    digest: Any, column: str, dtype: str, raw: np.ndarray, shape: tuple[int, ...]
+) -> None:
+    """Add a `stored_array` to the running hash that becomes `Clip.sha256`."""
+    digest.update(f"{column} {dtype} {shape}".encode())
+    digest.update(raw.data)
+
+
+def is_whole(reader: pa.ipc.RecordBatchFileReader, clip: Clip) -> bool:
+    """Whether a clip's frames in an Arrow file have the SHA-256 that was recorded for them."""
+    digest = hashlib.sha256()
+    try:
+        columns = {column.name: column.metadata for column in reader.schema if column.metadata}
+        for index in range(clip.first, clip.first + clip.frames):
+            batch = reader.get_batch(index)
+            batch.validate(full=True)
+            for name, metadata in columns.items():
+                hash_array(
+                    digest, name, metadata[b"dtype"].decode(), *stored_array(batch, name, metadata)
+                )
+    except MemoryError:
+        raise
+    except (pa.ArrowException, OSError, ValueError, TypeError, LookupError):
+        return False
+    return digest.hexdigest() == clip.sha256
 
 
 def write_manifest(clips: Sequence[Clip], about: Mapping[str, object], path: Path) -> None:

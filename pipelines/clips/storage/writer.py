@@ -24,6 +24,8 @@ from pipelines.clips.storage.layout import (
     Frame,
     arrow_array,
     differences,
+    hash_array,
+    is_whole,
     write_manifest,
 )
 from pipelines.support.atomic import atomic_folder, file_name, write
@@ -106,8 +108,7 @@ class ClipWriter:
             self._writer = _new_file(self._partial, self._schema)
         columns = []
         for name, (raw, dtype, shape) in encoded.items():
-            self._hash.update(f"{name} {dtype} {shape}".encode())
-            self._hash.update(raw.data)
+            hash_array(self._hash, name, dtype, raw, shape)
             stored = differences(raw) if self._predicted(dtype) else raw
             columns += [_binary(stored), _shape(shape)]
         self._writer.write_batch(pa.record_batch(columns, schema=self._schema))
@@ -127,9 +128,7 @@ class ClipWriter:
         self._writer = None
         clip = Clip(self.name, self.frames, attributes, self._hash.hexdigest())
         os.replace(self._partial, self.path)
-        write(
-            self.path.with_suffix(".json"), json.dumps(clip, default=vars, sort_keys=True).encode()
-        )
+        _write_row(self.path, clip)
         return clip
 
     def discard(self) -> None:
@@ -187,6 +186,39 @@ def finished(folder: Path, name: str) -> Clip | None:
     except FileNotFoundError:
         return None
     return Clip(**{**saved, "attributes": ClipAttributes(**saved["attributes"])})
+
+
+def is_damaged(folder: Path, name: str) -> bool:
+    """Whether a finished clip differs from its SHA-256, or cannot be read."""
+    try:
+        if (clip := finished(folder, name)) is None:
+            return False
+        with pa.memory_map(str(part_path(folder, name))) as source:
+            return not is_whole(pa.ipc.open_file(source, options=READ_OPTIONS), clip)
+    except (pa.ArrowException, OSError, ValueError):
+        return True
+
+
+def forget(folder: Path, name: str) -> None:
+    """Make a clip count as unfinished."""
+    part_path(folder, name).with_suffix(".json").unlink(missing_ok=True)
+
+
+def extract(reader: pa.ipc.RecordBatchFileReader, clip: Clip, folder: Path) -> None:
+    """Copy a clip out of its shard, to the files that `ClipWriter` wrote for it."""
+    folder.mkdir(parents=True, exist_ok=True)
+    path = part_path(folder, clip.name)
+    path.unlink(missing_ok=True)  # it may be linked into a store
+    with _new_file(path, reader.schema) as writer:
+        for index in range(clip.first, clip.first + clip.frames):
+            writer.write_batch(reader.get_batch(index))
+    _write_row(path, replace(clip, file="", first=0))
+
+
+def _write_row(part: Path, clip: Clip) -> None:
+    # A sync costs more than a small clip. A stage that resumes asks `is_damaged` instead.
+    row = json.dumps(clip, default=vars, sort_keys=True)
+    write(part.with_suffix(".json"), row.encode(), durable=False)
 
 
 def move(source: Path, target: Path, name: str) -> None:

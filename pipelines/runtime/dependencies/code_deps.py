@@ -33,6 +33,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.spynet": _OF_NETWORKS,
     PARALLAX: "its fingerprint is the `source` of its corpora, which ingest depends on",
     "pipelines.support.checkout": "locates the code",
+    "pipelines.support.checks": "decides how often stored bytes are checked",
     "pipelines.support.digests": "every implementation of SHA-256 gives the same hash",
     "pipelines.support.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
@@ -45,6 +46,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.monitoring.progress": "messages and curves",
     "pipelines.support.atomic": "decides when outputs are published, not what they contain",
     "pipelines.support.exits": "messages",
+    "pipelines.support.logs": "messages",
     "pipelines.support.cpu": "decides how threads wait for each other",
     "pipelines.support.progress": "messages",
     "pipelines.support.settings": "says where the work runs and which inputs are refused",
@@ -125,6 +127,7 @@ def of_stage(name: str, code: Path) -> dict[str, Path]:
     """
     modules = follow(f"stages.{name}", code, {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})})
     modules.pop("stages", None)  # only starts the stage
+    modules |= follow("pipelines.support.numerics", code, WITHOUT_EFFECT)  # the runtime applies it
     packages = {
         module: file.parent for module, file in modules.items() if file.name == "__init__.py"
     }

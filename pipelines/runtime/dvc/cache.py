@@ -36,13 +36,15 @@ _FOLDER = ".dir"
 _DOWNLOADS = 8
 
 
-def has_md5(path: Path, md5: str) -> bool:
-    """Whether a file exists and its bytes have this MD5, whatever DVC remembers about it."""
-    if not path.is_file():
-        return False
+def md5_of(path: Path) -> str:
+    """The MD5 of a file's bytes, whatever DVC remembers about it."""
     with path.open("rb") as file:
-        digest = hashlib.file_digest(file, partial(hashlib.md5, usedforsecurity=False))
-    return digest.hexdigest() == md5.removesuffix(_FOLDER)
+        return hashlib.file_digest(file, partial(hashlib.md5, usedforsecurity=False)).hexdigest()
+
+
+def has_md5(path: Path, md5: str) -> bool:
+    """Whether a file exists and has this MD5."""
+    return path.is_file() and md5_of(path) == md5.removesuffix(_FOLDER)
 
 
 def retry(transfer: Callable[[], T]) -> T:
@@ -78,6 +80,10 @@ class Cache:
     def path(self, md5: str) -> Path:
         """Where the cache keeps the file with this MD5."""
         return Path(self._objects.oid_to_path(md5))
+
+    def all(self) -> list[str]:
+        """The MD5 of every file in the cache."""
+        return [file.parent.name + file.name for file in Path(self._objects.path).glob("??/[!.]*")]
 
     def check(self, md5: str) -> bool:
         """Whether the cache has a file whole. A damaged one is deleted, or DVC would reuse it."""

@@ -10,7 +10,7 @@ They stay in the graph, so that their results are kept up to date and pushed lik
 from __future__ import annotations
 
 import json
-import sys
+import logging
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,8 @@ from pipelines.support import atomic
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 from pipelines.workspace.templates import NO_CELLS
+
+log = logging.getLogger(__name__)
 
 OF_SPLITS = ("degrade@", "masks@", "flows@")
 """Prefixes of the stages that may cover only one split."""
@@ -52,10 +54,9 @@ def refresh(root: Path, loaded: Params, targets: Iterable[str] = ()) -> bool:
     names = {target.rpartition(":")[2] for target in targets}  # DVC accepts `dvc.yaml:STAGE`
     new = select(loaded, names).stages(loaded) & names - present
     for name in sorted(new):
-        print(
+        log.warning(
             f"{name} is now a part of the pipeline: to undo that, remove it from `targets` in "
-            f"{CELLS}.",
-            file=sys.stderr,
+            f"{CELLS}."
         )
     # Without the key, a store that is asked for by name has all clips, as in earlier releases.
     whole = [name for name in names if loaded.cells != "named" and name.startswith(OF_SPLITS)]

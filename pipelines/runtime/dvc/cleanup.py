@@ -33,6 +33,8 @@ def clean(root: Path) -> list[Removed]:
         stage = lineage.stage_of(folder)
         if folder.name in keys or (stage in unknown if stage else unknown):
             continue
+        if lineage.is_running(folder):  # a queued experiment
+            continue
         size = sum(file.lstat().st_size for file in folder.rglob("*"))
         shutil.rmtree(folder)
         removed.append(Removed(folder.name, stage or "an unknown stage", size))

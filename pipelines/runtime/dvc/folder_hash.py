@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import json
+import logging
 import os
 import sqlite3
-import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +16,8 @@ from pathlib import Path
 
 from pipelines.runtime.resources import cores
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 _IGNORED = {".git", ".hg", ".dvc"}
 _BATCH_FILES, _BATCH_BYTES = 4096, 2**28
@@ -150,7 +152,7 @@ def _reporter(label: str) -> Callable[[str], None]:
     def say(text: str) -> None:
         nonlocal due
         if (now := time.monotonic()) >= due:
-            print(f"{label}: {text}", file=sys.stderr, flush=True)
+            log.info(f"{label}: {text}")
             due = now + max(_PROGRESS_SECONDS, (now - began) / 20)
 
     return say

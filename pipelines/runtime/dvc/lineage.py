@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.shortcuts.dvc_read_cache import cached_params, defined_stage
 from pipelines.support.errors import VSRError
@@ -124,7 +125,10 @@ def _as_dvc_sees_it(name: str, root: Path) -> Stage:
         raise VSRError(
             f"{name}: DVC cannot read the stage ({error}): run `dvc status {name}` for details."
         ) from error
-    return Stage(name, root, key, params, hashes, outs, root / ".vsr" / "work" / key)
+    # DVC deletes an experiment's copy of the workspace, also when it is interrupted.
+    outlives = StageName(name).trains and experiments.NAME in os.environ
+    home = experiments.original(root) if outlives else root
+    return Stage(name, root, key, params, hashes, outs, home / ".vsr" / "work" / key)
 
 
 @cached_params()
@@ -221,6 +225,16 @@ def start_work(begun: Stage) -> None:
             os.close(lock)
 
 
+def is_running(work: Path) -> bool:
+    """Whether another process works in a work folder."""
+    try:
+        with (work / _STAGE_FILE).open("r+") as file:
+            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
 def stage_of(work: Path) -> str | None:
     """The name of the stage that a work folder belongs to, None if it is not recorded."""
     return (work / _STAGE_FILE).read_text() if (work / _STAGE_FILE).is_file() else None
@@ -248,7 +262,7 @@ def verify(begun: Stage) -> None:
         path.name != _STAGE_FILE for path in begun.work.iterdir()
     )
     old = (
-        f"resumes the work in {begun.work.relative_to(begun.root)}"
+        f"resumes the work in {os.path.relpath(begun.work, begun.root)}"
         if resumable
         else "runs with the old inputs"
     )

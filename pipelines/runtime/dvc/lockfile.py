@@ -46,6 +46,11 @@ def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:
     return {item["path"]: item for item in entry.get(kind, [])}
 
 
+def hashes(entry: Entry, kind: str) -> dict[str, str]:
+    """The MD5 of each of the `deps` or `outs` (`kind`) of a dvc.lock entry that has one, by path."""
+    return {item["path"]: str(item["md5"]) for item in entry.get(kind, []) if "md5" in item}
+
+
 def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
     """Yield each param that a dvc.lock entry records, as (file, path of keys, value)."""
     recorded: Mapping[str, Mapping[str, object]] = entry.get("params", {})

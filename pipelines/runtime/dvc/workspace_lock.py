@@ -6,11 +6,13 @@ A second command waits, and prints which command it is waiting for.
 from __future__ import annotations
 
 import fcntl
+import logging
 import os
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+log = logging.getLogger(__name__)
 
 _LOCK = Path(".vsr") / "command.lock"
 
@@ -34,7 +36,7 @@ def hold(root: Path, command: str) -> Iterator[int]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             holder = path.read_text() or "another command"
-            print(f"waiting for {holder} to finish in this workspace", file=sys.stderr, flush=True)
+            log.warning(f"waiting for {holder} to finish in this workspace")
             fcntl.flock(lock, fcntl.LOCK_EX)
         lock.truncate(0)
         lock.write(f"`{command}` (process {os.getpid()})")

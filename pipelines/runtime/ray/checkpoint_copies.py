@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-import os
+import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
+from pipelines.runtime.dvc.cache import retry
+from pipelines.runtime.ray.file_cache import CHUNK_BYTES
 from pipelines.runtime.ray.periodic import repeating
-from pipelines.support import settings
+from pipelines.support import atomic, settings
 from pipelines.support.errors import VSRError
+from pipelines.training.state import is_damaged
 
 VARIABLE = settings.CHECKPOINTS.name
 
@@ -41,14 +45,7 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
         store.create_dir(f"{folder}/{checkpoint.parent.name}")  # fails early without write access
         copy = f"{folder}/{checkpoint.parent.name}/{checkpoint.name}"
         if not checkpoint.is_file() and store.get_file_info(copy).type == fs.FileType.File:
-            partial = checkpoint.with_name(checkpoint.name + ".partial")
-            fs.copy_files(
-                copy,
-                str(partial),
-                source_filesystem=store,
-                destination_filesystem=fs.LocalFileSystem(),
-            )
-            os.replace(partial, checkpoint)
+            retry(lambda: _download(store, copy, checkpoint))
             say(f"fetched the checkpoint from {shown}")
     except (OSError, ValueError) as error:  # ValueError: not an address
         raise VSRError(
@@ -64,12 +61,7 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
         if (version := _version(checkpoint)) == uploaded:
             return
         try:
-            fs.copy_files(
-                str(checkpoint),
-                copy,
-                source_filesystem=fs.LocalFileSystem(),
-                destination_filesystem=store,
-            )
+            _upload(checkpoint, store, copy)
         except OSError as error:
             if version != reported:
                 say(
@@ -82,6 +74,40 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
 
     with repeating(upload, _SECONDS):
         yield
+
+
+def _download(store: Any, copy: str, checkpoint: Path) -> None:
+    partial = checkpoint.with_name(checkpoint.name + ".partial")
+    try:
+        with store.open_input_stream(copy) as source, partial.open("w+b") as target:
+            shutil.copyfileobj(source, target, CHUNK_BYTES)
+            if is_damaged(target):
+                raise VSRError(
+                    f"the checkpoint {copy} in {VARIABLE} is damaged: delete it to start over."
+                )
+        atomic.replace(partial, checkpoint)
+    finally:
+        partial.unlink(missing_ok=True)
+
+
+def _upload(checkpoint: Path, store: Any, copy: str) -> None:
+    """Replace the copy by the whole checkpoint, or raise `OSError` and leave it as it is."""
+    # An object of a bucket appears only when it is complete.
+    draft = f"{copy}.partial" if store.type_name == "local" else copy
+    with checkpoint.open("rb") as source:
+        if is_damaged(source):
+            raise OSError("it is damaged")
+        source.seek(0)
+        with store.open_output_stream(draft) as target:
+            shutil.copyfileobj(source, target, CHUNK_BYTES)
+        # Arrow can miss a refused part. The end of an archive has the CRCs of all its tensors.
+        end = source.seek(max(0, source.tell() - 2**20))
+        with store.open_input_file(draft) as sent:
+            sent.seek(end)
+            if sent.read() != source.read():
+                raise OSError("the upload was not stored")
+    if draft != copy:
+        atomic.replace(Path(draft), Path(copy))
 
 
 def _version(checkpoint: Path) -> int | None:

@@ -8,9 +8,11 @@ DVC remote (`dvc_remote.py`) or read them through Ray's object store, and cache 
 from __future__ import annotations
 
 import os
+import platform
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 from urllib.error import HTTPError
@@ -20,9 +22,18 @@ from ray.exceptions import RayActorError, RayError, RayTaskError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines import params
+from pipelines.runtime.dvc import integrity
+from pipelines.runtime.dvc.cache import has_md5
 from pipelines.runtime.ray import dvc_remote
-from pipelines.runtime.ray.file_cache import CHUNK_BYTES, Cache, RemoteFiles, ahead
-from pipelines.support import checkout, files
+from pipelines.runtime.ray.file_cache import (
+    CHUNK_BYTES,
+    Cache,
+    DamagedCopy,
+    Fetch,
+    RemoteFiles,
+    ahead,
+)
+from pipelines.support import checkout, checks, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, folders
 
@@ -41,34 +52,45 @@ class Driver:
     """A handle through which workers reach the driver's node and its files.
 
     Args:
-        node: Ray's id of the node.
+        node: Ray's id of the node; empty for work without Ray.
         root: the workspace; paths in params.yaml are relative to it.
         weights: the folders of published weights.
+        session: the name of the stage's `checks.Session`, if this is a stage.
     """
 
     node: str
     root: Path
     weights: tuple[Path, ...]
+    session: str | None = None
 
     @staticmethod
     def this() -> Driver:
         """Create the handle with this process as the driver. Requires a connection to Ray."""
         if sum(node["Alive"] for node in ray.nodes()) > 1:
             _server(_job(), _node())  # starts while the workers do
-        return Driver(_node(), params.ROOT, tuple(folder.absolute() for folder in folders()))
+        weights = tuple(folder.absolute() for folder in folders())
+        return Driver(
+            _node(), params.ROOT, weights, checks.current.name if checks.current else None
+        )
 
     @property
     def here(self) -> bool:
         """Whether the current process runs on the driver's node."""
-        return self.node == _node()
+        return not self.node or self.node == _node()
 
     def join(self) -> None:
         """Set up this worker process to use the driver's workspace, weights and user networks."""
+        if self.session:
+            checks.join(checks.Session(self.session, self.repair))
         if not self.here:
             files.use_remote(_DriverFiles(self, Cache.of_this_node()))
         params.ROOT = self.root
         checkout.use_networks(files.local(self.root / checkout.NETWORKS))
         os.environ[VARIABLE] = os.pathsep.join(map(str, self.weights))
+
+    def repair(self, path: Path) -> bool:
+        """Call `integrity.repair` on the driver's node."""
+        return self.call(integrity.repair, self.root, path, self.session)
 
     def call(self, function: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
         """Call a function on the driver's node, directly if this is that node.
@@ -126,8 +148,29 @@ class _DriverFiles:
 
     def local(self, path: Path) -> Path:
         path = Path(os.path.abspath(path))
+        with suppress(DamagedCopy):
+            return self._copy(path, self._fetch)
+        # The damage may be in this node's cache, in the bucket, or on the driver's disk.
+        self.driver.repair(path)
+        copy = self._copy(path, self.driver.read)
+        line = f"the copy of {path} on {platform.node()} was damaged, and is fetched again."
+        self.driver.call(integrity.report, self.driver.session, line)
+        return copy
+
+    def _copy(self, path: Path, fetch: Fetch) -> Path:
         remote = self.driver.call(inspect, path)
-        return path if remote is None else self.cache.get(remote, self._fetch)
+        return (
+            path
+            if remote is None
+            else self.cache.get(remote, fetch, partial(self._is_whole, remote))
+        )
+
+    def _is_whole(self, remote: RemoteFiles, copy: Path) -> bool:
+        def check() -> bool:
+            expected = self.driver.call(_expected_md5s, self.driver.root, remote)
+            return all(has_md5(copy / name, md5) for name, md5 in expected.items())
+
+        return copy.exists() and checks.passes(f"{copy} {_state(copy)}", check)
 
     def head(self, path: Path, count: int) -> bytes:
         return self.driver.call(files.head, path, count)
@@ -154,9 +197,15 @@ def inspect(path: Path) -> RemoteFiles | None:
     Returns None if the path does not exist.
     """
     if path.is_dir():
-        inside = [each for each in sorted(path.rglob("*")) if each.is_file()]
+        inside = [
+            each for each in sorted(path.rglob("*")) if each.is_file() and each.suffix != ".pyc"
+        ]
         return RemoteFiles(path, {str(each.relative_to(path)): _state(each) for each in inside})
     return RemoteFiles(path, {"": _state(path)}) if path.is_file() else None
+
+
+def _expected_md5s(root: Path, remote: RemoteFiles) -> dict[str, str]:
+    return {name: integrity.expected_md5(root, remote.path / name) for name in remote.files}
 
 
 def _state(path: Path) -> tuple[int, int, int]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from pipelines.support import settings
+from pipelines.support import checks, settings
 from pipelines.support.errors import VSRError
 
 T = TypeVar("T")
@@ -35,6 +35,10 @@ CHUNK_BYTES = 8 * 2**20
 
 Fetch = Callable[[Path, int], Iterable[bytes]]
 """A function that yields the chunks of a file, given its path and its size in bytes."""
+
+
+class DamagedCopy(VSRError):
+    """A node's copy of a file lacks the digest that the driver has recorded."""
 
 
 def ahead(requests: Iterable[T], count: int) -> Iterator[T]:
@@ -101,10 +105,13 @@ class Cache:
         used = sum(size for _, size, _ in _entries(folder))
         return Cache(folder, (shutil.disk_usage(folder).free + used) // 2)
 
-    def get(self, remote: RemoteFiles, fetch: Fetch) -> Path:
+    def get(
+        self, remote: RemoteFiles, fetch: Fetch, is_whole: Callable[[Path], bool] | None = None
+    ) -> Path:
         """The local copy of a file or folder, fetched if it is not in the cache.
 
         Raises:
+            DamagedCopy: `is_whole` rejects the copy, which is then removed.
             VSRError: the files do not fit, or one changes while it is fetched.
         """
         entry = self.folder / remote.key
@@ -112,6 +119,9 @@ class Cache:
             while not _hold(entry):
                 self._make_room(remote)
                 self._fetch(remote, entry, fetch)
+            if is_whole and not is_whole(entry / remote.path.name):
+                shutil.rmtree(entry)
+                raise DamagedCopy(f"{remote.path} is damaged: {checks.REMEDY}")
         return entry / remote.path.name
 
     def _fetch(self, remote: RemoteFiles, entry: Path, fetch: Fetch) -> None:

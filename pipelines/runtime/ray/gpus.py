@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import logging
 import socket
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -14,6 +14,8 @@ from ray.util.placement_group import placement_group, placement_group_table, rem
 from pipelines.runtime.resources import wanted_gpus as wanted
 from pipelines.support import cuda, settings
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 LOCAL = "vsr/local"
 """The node label that marks a command's own single-node cluster, which no other node will join."""
@@ -37,7 +39,7 @@ def present() -> int:
 
 
 def _report(line: str) -> None:
-    print(line, file=sys.stderr, flush=True)
+    log.warning(line)
 
 
 def available(count: int = 1, say: Callable[[str], None] = _report) -> bool:

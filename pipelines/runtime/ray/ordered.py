@@ -7,11 +7,11 @@ state the size of their results keep those files within `Workers.max_bytes`.
 
 from __future__ import annotations
 
+import logging
 import operator
 import os
 import pickle
 import shutil
-import sys
 import tempfile
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
@@ -30,6 +30,8 @@ from pipelines.runtime.workers import SizedTask
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
+
+log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 Task = Callable[[], Iterator[Result]]
@@ -284,4 +286,4 @@ class _Notes(Progress):
         pass
 
     def note(self, text: str) -> None:
-        print(f"--cluster: {text}.", file=sys.stderr, flush=True)
+        log.warning(f"--cluster: {text}.")

@@ -11,6 +11,7 @@ pool continues with fewer actors.
 from __future__ import annotations
 
 import itertools
+import logging
 import os
 import re
 import time
@@ -31,10 +32,13 @@ from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here, wanted
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.trial import ledger
 from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
+from pipelines.support import numerics
 from pipelines.support.atomic import write
 from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress, listening
+
+log = logging.getLogger(__name__)
 
 _MAX_ATTEMPTS = 3
 """The maximum number of attempts at a clip whose actor dies, and at starting an actor.
@@ -131,14 +135,8 @@ class _Actor(Generic[Job, Result]):
         cores: int,
     ) -> None:
         prepare_process()  # a node that the user started lacks the driver's environment
-        with importing_torch():  # imported here to keep the driver's start short
-            import cv2
-            import torch
-
-        # A single thread fixes the order of summation, so results do not depend on the machine.
-        torch.set_num_threads(1)
-        cv2.setNumThreads(1)
-        torch.backends.cudnn.allow_tf32 = False  # see `cuda.without_tf32`
+        with importing_torch():
+            numerics.configure_inference()
         if (cores := max(cores, cores_beside_gpu())) > 1:
             from models.native import routine
 
@@ -486,6 +484,7 @@ class Pool(Generic[Job, Result]):
 
     def _actor_died(self, attempt: _Attempt, error: RayError) -> None:
         """Queue the clip of a dead actor again, or fail it after too many attempts."""
+        log.debug("the worker of clip %r died:\n%s", attempt.clip, error)
         self.idle.clear()  # they may have been on the same node, and would use up the attempts
         clip = attempt.clip
         out_of_memory = _cause(error, OutOfMemoryError)

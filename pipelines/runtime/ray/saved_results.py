@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import hashlib
+import logging
 import pickle
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Generic, TypeVar
 
 from pipelines.support.atomic import file_name, write
+
+log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
@@ -27,8 +31,12 @@ class SavedResults(Generic[T]):
         self._received: dict[str, T] = {}
 
     def has(self, clip: str) -> bool:
-        """Whether the result of a clip is saved."""
-        return self._path(clip).exists()
+        """Whether the result of a clip is saved. A damaged one is deleted, with a message."""
+        path = self._path(clip)
+        if path.exists() and (data := path.read_bytes()) != _sealed(data[:-32]):
+            log.warning("the saved result of clip %r was damaged, and is computed again.", clip)
+            path.unlink()
+        return path.exists()
 
     def results(self, clips: Iterable[str]) -> list[T]:
         """The saved results of these clips, in their order; clips without one are left out."""
@@ -41,7 +49,7 @@ class SavedResults(Generic[T]):
 
     def done(self, clip: str) -> None:
         """Save the received result of a finished clip."""
-        write(self._path(clip), pickle.dumps(self._received.pop(clip)))
+        write(self._path(clip), _sealed(pickle.dumps(self._received.pop(clip))), durable=False)
 
     def drop(self, clip: str) -> None:
         """Forget the unsaved result of a clip that failed or will be retried."""
@@ -49,3 +57,8 @@ class SavedResults(Generic[T]):
 
     def _path(self, clip: str) -> Path:
         return self._folder / f"{file_name(clip)}.pickle"
+
+
+def _sealed(data: bytes) -> bytes:
+    """Append the 32 bytes of the SHA-256 to a pickle, which `pickle.loads` ignores."""
+    return data + hashlib.sha256(data).digest()

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import logging
 import shutil
-import sys
 from collections import deque
 from collections.abc import Sequence
 from pathlib import Path
@@ -15,6 +15,8 @@ from ray.exceptions import RayError, RayTaskError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines.clips.storage import writer
+
+log = logging.getLogger(__name__)
 
 
 def join(shards: writer.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
@@ -45,9 +47,8 @@ def join(shards: writer.Shards, nodes: Sequence[str], drafts: Path, label: str) 
         except RayError as error:
             if isinstance(error, RayTaskError) and isinstance(error.cause, OSError):
                 raise error.cause from error
-            print(
-                f"{label}: a worker was lost ({type(error).__name__}): writing {shard.name} again",
-                file=sys.stderr,
+            log.warning(
+                f"{label}: a worker was lost ({type(error).__name__}): writing {shard.name} again"
             )
             draft.unlink(missing_ok=True)
             waiting.append(shard)

@@ -8,9 +8,9 @@ the result.
 
 from __future__ import annotations
 
+import logging
 import shutil
-import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -21,6 +21,8 @@ from pipelines.clips.storage import writer as writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
 from pipelines.runtime.workers import Job, Worker, run_here
 from pipelines.support import progress
+
+log = logging.getLogger(__name__)
 
 Output = tuple[Path, Sequence[str] | None]
 """A store's path and its columns; None stands for all columns that no other output lists."""
@@ -49,6 +51,7 @@ def build(
     verify: Callable[[], None] | None = None,
     here: bool = False,
     native: bool = False,
+    reuse: Callable[[Collection[str], Path], None] | None = None,
 ) -> None:
     """Process every clip and assemble the results into clip stores, in the order of `jobs`.
 
@@ -67,6 +70,8 @@ def build(
             `lineage.verify`.
         here: process the clips in this process, without a connection to Ray; see `placement`.
         native: see `pool.run`.
+        reuse: adds those of some clips that earlier runs made to a folder of finished clips; for a
+            single output. See `finished.reuse_clips`.
 
     Raises:
         VSRError: a clip failed; the others stay in `work`.
@@ -76,6 +81,13 @@ def build(
     stores = _Stores(
         {name: columns for name, (_, columns) in outputs.items()}, scales or {}, compress
     )
+    for clip in jobs if (work / stores.main).is_dir() else ():
+        if any(writing.is_damaged(work / name, clip) for name in outputs):
+            log.warning("%s: the saved clip %r was damaged, and is made again.", label, clip)
+            for name in outputs:
+                writing.forget(work / name, clip)
+    if reuse is not None:
+        reuse(jobs, work / stores.main)
     todo = {
         clip: job for clip, job in jobs.items() if not writing.is_finished(work / stores.main, clip)
     }
@@ -110,7 +122,7 @@ def build(
         if verify is not None:
             verify()
         if len(jobs) >= _MANY_CLIPS:
-            print(f"{label}: joining {len(jobs):,} clips into shards", file=sys.stderr, flush=True)
+            log.info(f"{label}: joining {len(jobs):,} clips into shards")
         for name, (out, _) in outputs.items():
             folder = work / name
             clips = [

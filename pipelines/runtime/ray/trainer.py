@@ -12,6 +12,7 @@ later, and a run that is killed in between would lose them.
 
 from __future__ import annotations
 
+import logging
 import math
 import os
 import threading
@@ -33,6 +34,7 @@ from pipelines.monitoring import Images, Metrics, system
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule, Training
 from pipelines.runtime import shortcuts
+from pipelines.runtime.placement import may_use_gpu
 from pipelines.runtime.ray import devices_used, gpus
 from pipelines.runtime.ray.checkpoint_copies import copying
 from pipelines.runtime.ray.driver import Driver
@@ -47,14 +49,17 @@ from pipelines.runtime.ray.failures import (
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.ray.sizing import Workers, workers_for
 from pipelines.runtime.ray.training_log import DriverTracker, append_line, following
+from pipelines.runtime.resources import cores
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 from pipelines.runtime.trial import ledger
-from pipelines.support import settings
+from pipelines.support import numerics, settings
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.loop import Task, fit
-from pipelines.training.state import State, newest, packed, put, save
+from pipelines.training.state import State, is_damaged, newest, packed, put, save
+
+log = logging.getLogger(__name__)
 
 _CHECKPOINT = "last.pt"
 _FINAL = "final.pt"
@@ -110,7 +115,7 @@ def run(
 ) -> Path:
     """Train to the end of `schedule`, resuming an earlier call with the same `name`.
 
-    Requires a connection to Ray.
+    Requires a connection to Ray, unless `VSR_IN_PROCESS` is set.
 
     Args:
         build: creates the task in each worker; must be picklable.
@@ -132,20 +137,20 @@ def run(
     folder = storage.resolve() / name
     checkpoint, final = folder / _CHECKPOINT, folder / _FINAL
     if final.is_file():
-        return final
+        with final.open("rb") as file:
+            if not is_damaged(file):
+                return final
+        os.replace(final, checkpoint)  # `newest` passes over it
     folder.mkdir(parents=True, exist_ok=True)
     microbatch = settings.TRAIN_MICROBATCH.get()
-    workers = workers or workers_for(schedule, say)
-    if workers.gpu:
-        _check_gpu()
+    if here := settings.IN_PROCESS.get():
+        workers = Workers(1, settings.TRAIN_CPUS.get() or cores(), may_use_gpu())
+    else:
+        workers = workers or workers_for(schedule, say)
+        _prepare_cluster(workers)
     devices_used.note(folder, "cuda" if workers.gpu else "cpu")
-    preload(TRAINING_MODULES)  # once for all workers and attempts
-    # Other stages may occupy the cores for hours, so wait for them.
-    os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
-    if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
-        os.environ.setdefault("RAY_TRAIN_ENABLE_PREEMPTION_WATCHER", "0")
     config: _Config = {
-        "driver": Driver.this(),
+        "driver": Driver("", storage, ()) if here else Driver.this(),
         "build": build,
         "schedule": schedule,
         "tracker": tracker,
@@ -153,44 +158,66 @@ def run(
         "microbatch": microbatch,
         "checkpoint_at": settings.CHECKPOINT_AT.get(),
         "checkpoint_every": settings.CHECKPOINT_SECONDS.get(),
-        "grows": workers.gpu and bool(gpus.wanted()),
+        "grows": workers.gpu and bool(gpus.wanted()) and not here,
         "log": folder / _LOG,
         "ledger": ledger.own_file(),
         "checkpoint": checkpoint,
     }
     with following(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
-        running = (
-            workers.remaining(schedule.batch)
-            if config["grows"] and workers.room() < workers.count
-            else workers
-        )
-        failures = Failures(name, checkpoint)
-        while (failure := _attempt(config, running, name, storage)) is not None:
-            remove_reservations()
-            if isinstance(failure, TooLarge):
-                # All workers restart, because the others may be in the middle of an exchange.
-                config["microbatch"] = half = math.ceil(failure.samples / 2)
-                say(
-                    f"the GPU ran out of memory with {failure.samples} samples at a time: resuming "
-                    f"with {half}; the batch stays the same"
-                )
-                continue
-            failures.add(failure)
-            find_dead_nodes()
-            if workers.gpu:
-                gpus.wait_for(1, say)
-            stopped = running
-            running = workers.remaining(schedule.batch)
-            failed = f"a training worker failed ({last_line(failure)})"
-            reason = "more workers fit" if isinstance(failure, MoreWorkersFit) else failed
-            change = (
-                f" with {running.count} instead of {stopped.count} workers"
-                if running != stopped
-                else ""
-            )
-            say(f"{reason}: resuming from the last checkpoint{change}")
+        if here:
+            _train(config, 0, 1, "cuda" if workers.gpu else "cpu")
+        else:
+            _train_on_cluster(config, name, storage, say)
     os.replace(checkpoint, final)
     return final
+
+
+def _prepare_cluster(workers: Workers) -> None:
+    if workers.gpu:
+        _check_gpu()
+    preload(TRAINING_MODULES)  # once for all workers and attempts
+    # Other stages may occupy the cores for hours, so wait for them.
+    os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
+    if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
+        os.environ.setdefault("RAY_TRAIN_ENABLE_PREEMPTION_WATCHER", "0")
+
+
+def _train_on_cluster(
+    config: _Config, name: str, storage: Path, say: Callable[[str], None]
+) -> None:
+    """Start the workers again and again, until the training has ended."""
+    workers = config["workers"]
+    schedule = config["schedule"]
+    running = (
+        workers.remaining(schedule.batch)
+        if config["grows"] and workers.room() < workers.count
+        else workers
+    )
+    failures = Failures(name, config["checkpoint"])
+    while (failure := _attempt(config, running, name, storage)) is not None:
+        remove_reservations()
+        if isinstance(failure, TooLarge):
+            # All workers restart, because the others may be in the middle of an exchange.
+            config["microbatch"] = half = math.ceil(failure.samples / 2)
+            say(
+                f"the GPU ran out of memory with {failure.samples} samples at a time: resuming "
+                f"with {half}; the batch stays the same"
+            )
+            continue
+        failures.add(failure)
+        find_dead_nodes()
+        if workers.gpu:
+            gpus.wait_for(1, say)
+        stopped = running
+        running = workers.remaining(schedule.batch)
+        failed = f"a training worker failed ({last_line(failure)})"
+        reason = "more workers fit" if isinstance(failure, MoreWorkersFit) else failed
+        change = (
+            f" with {running.count} instead of {stopped.count} workers"
+            if running != stopped
+            else ""
+        )
+        say(f"{reason}: resuming from the last checkpoint{change}")
 
 
 def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exception | None:
@@ -216,6 +243,7 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
             ),
         )
     except TrainingFailedError as error:
+        log.debug("the training's workers failed:\n%s", error)
         return worker_error(error)
     except (RayActorError, OutOfMemoryError) as error:  # the controller of Ray Train died
         return error
@@ -247,21 +275,23 @@ def _fit(**options: Any) -> None:
 
 
 def _work(loop_config: dict[str, object]) -> None:
-    """Run the training loop in one Ray Train worker, resuming from the newest checkpoint."""
+    """The function of each Ray Train worker."""
     config = cast(_Config, loop_config)
+    config["driver"].join()
+    context = ray.train.get_context()
+    device = ray.train.torch.get_device() if config["workers"].gpu else "cpu"
+    _train(config, context.get_world_rank(), context.get_world_size(), device)
+
+
+def _train(config: _Config, rank: int, world: int, device: torch.device | str) -> None:
+    """Run the training loop as one of `world` ranks, resuming from the newest checkpoint."""
     workers = config["workers"]
-    torch.set_num_threads(workers.cpus)
+    driver = config["driver"]
+    schedule = config["schedule"]
+    fixed_shapes = not (isinstance(schedule, Training) and schedule.scales)
+    numerics.configure_training(workers.cpus, schedule.precision, fixed_shapes)
     keep_freed_memory()
     system.load()  # starts the first interval
-    driver = config["driver"]
-    driver.join()
-    context = ray.train.get_context()
-    rank, world = context.get_world_rank(), context.get_world_size()
-    schedule = config["schedule"]
-    # In all other precisions, float32 convolutions may round to TF32, with a mantissa of ten bits.
-    torch.backends.cudnn.allow_tf32 = schedule.precision != "float32"
-    # cuDNN times its algorithms for every new shape, so this pays only if crops keep their size.
-    torch.backends.cudnn.benchmark = not (isinstance(schedule, Training) and schedule.scales)
     checkpoint = config["checkpoint"]
     append = partial(append_line, config["log"])
     say = partial(driver.call, append)
@@ -276,7 +306,7 @@ def _work(loop_config: dict[str, object]) -> None:
 
     stopwatch = ledger.Stopwatch()
 
-    def log(step: int, metrics: Metrics) -> None:
+    def log_step(step: int, metrics: Metrics) -> None:
         stopwatch.step()
         progress.log(step, metrics)
 
@@ -289,7 +319,8 @@ def _work(loop_config: dict[str, object]) -> None:
             save(state, checkpoint)
         else:
             driver.call(put, packed(state), checkpoint)
-        if step < schedule.iterations and workers.more_fit(schedule.batch, world, reserved()):
+        may_grow = world < workers.count and step < schedule.iterations
+        if may_grow and workers.more_fit(schedule.batch, world, reserved()):
             raise MoreWorkersFit
 
     state = driver.call(newest, checkpoint, append if rank == 0 else _ignore)
@@ -304,11 +335,11 @@ def _work(loop_config: dict[str, object]) -> None:
             schedule,
             rank=rank,
             world=world,
-            device=ray.train.torch.get_device() if workers.gpu else "cpu",
+            device=device,
             sharded=workers.sharded and world > 1,
             microbatch=config["microbatch"],
             resume=state,
-            on_log=log if rank == 0 else None,
+            on_log=log_step if rank == 0 else None,
             on_validate=validated,
             on_checkpoint=save_checkpoint if rank == 0 else None,
             checkpoint_at=config["checkpoint_at"],

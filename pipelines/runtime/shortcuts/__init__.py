@@ -8,11 +8,13 @@ benchmarks/README.md has the work that each avoids, and the time that it saves.
 
 from __future__ import annotations
 
-import sys
+import logging
 from functools import cache
 from importlib import metadata
 
 from pipelines.support import settings
+
+log = logging.getLogger(__name__)
 
 VARIABLE = settings.SHORTCUTS.name
 
@@ -38,9 +40,8 @@ def is_known(library: str) -> bool:
 def _is_known(library: str, known: str) -> bool:
     installed = metadata.version(library)
     if installed != known:
-        print(
+        log.warning(
             f"note: the shortcuts for {library} {known} are off, as {installed} is installed: "
-            "stages start more slowly.",
-            file=sys.stderr,
+            "stages start more slowly."
         )
     return installed == known

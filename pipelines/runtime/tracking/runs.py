@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+import logging
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -26,6 +26,8 @@ from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient
+
+log = logging.getLogger(__name__)
 
 RUN_KEY = "vsr.run_key"
 Status = Literal["FINISHED", "FAILED", "KILLED"]
@@ -208,7 +210,7 @@ class Run:
                 # Signals arrive as KeyboardInterrupt or SystemExit.
                 self.finish("FAILED" if isinstance(cause, Exception) else "KILLED")
             except VSRError as error:
-                print(f"MLflow still shows this run as running: {error}", file=sys.stderr)
+                log.warning(f"MLflow still shows this run as running: {error}")
             raise
         self.finish("FINISHED")
 

@@ -23,6 +23,7 @@ from torch import Tensor
 from models import Network
 from models.backbones.online import OnlineNetwork
 from models.native import private_torch
+from pipelines.support import atomic
 from pipelines.support.errors import VSRError
 from pipelines.tools.exporting import engines
 from pipelines.tools.exporting.calls import Call, Size, call, random_clip, rendered_clip
@@ -134,7 +135,7 @@ def export(
             write(network, part, drafts[path], lr, size, free_size)
         comparisons = list(_compare(network, main, list(drafts.values()), lr, free_size))
         for path in files:
-            os.replace(drafts[path], path)
+            atomic.replace(drafts[path], path)
     except OSError as error:
         raise VSRError(
             f"{target} cannot be written ({error.strerror}): free some space or choose another "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import sys
+import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -11,10 +11,12 @@ from pipelines.clips.media import Footage
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 
+log = logging.getLogger(__name__)
+
 
 def say(line: str) -> None:
     """Print a note for the user, such as a default that was chosen, on standard error."""
-    print(line, file=sys.stderr, flush=True)
+    log.info(line)
 
 
 def each_clip(

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
+from pipelines.support import logs
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
 
@@ -45,5 +46,6 @@ def _answer(file: Path) -> None:
 
 
 if __name__ == "__main__":
+    logs.configure()
     with translate_errors():
         _answer(Path(sys.argv[1]))

@@ -403,4 +403,5 @@ stages:
       - data/code/recipes # the steps declare their severity
       - data/code/stages/report.json
     outs:
-      - report
+      - report:
+          persist: true # so it is never taken from the run cache: the stage also updates MLflow

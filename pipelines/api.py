@@ -14,7 +14,6 @@ import numpy as np
 import pandas as pd
 
 from pipelines import params
-from pipelines import results as stored
 from pipelines.clips.media import Reading, open_source
 from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
@@ -34,6 +33,8 @@ from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.options import FileOptions, Options
 from pipelines.tools.footage.restorer import Restorer
 from pipelines.video.images import to_uint8
+
+log = logging.getLogger(__name__)
 
 __all__ = [
     "FileOptions",
@@ -246,7 +247,8 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
 
     It has a row per method, corpus, degradation and protocol. The further columns are `frames`,
     every metric, and the cost where it was measured: `parameters`, `gmacs` and `seconds_per_frame`.
-    Methods have no rows for the pairs that they do not apply to.
+    Methods have no rows for the pairs that they do not apply to. If results are outdated, a warning
+    says so, and the column `outdated` has their reasons.
 
     Args:
         workspace: the workspace's folder; by default the one around the working directory.
@@ -255,12 +257,17 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Raises:
         VSRError: the workspace has no results, or one is damaged.
     """
+    from pipelines.runtime.dvc import freshness
+
     folder = (params.workspace() if workspace is None else Path(workspace)) / "results"
-    cells = stored.load(folder)
+    cells = freshness.load_results(folder.parent)
     if not cells:
         raise VSRError(f"{folder} has no results: run `dvc repro` or `dvc pull` in its workspace.")
+    if stale := sorted({cell.method for cell in cells if cell.outdated}):
+        log.warning("results of %s are outdated: run `vsr repro`.", ", ".join(stale))
     rows = []
     for cell in cells:
+        mark = {"outdated": cell.outdated} if stale else {}
         cost = cell.cost.model_dump(include={"parameters", "gmacs"}) if cell.cost else {}
         cost |= cell.timing.model_dump(include={"seconds_per_frame"}) if cell.timing else {}
         for protocol, scores in cell.protocols.items():
@@ -276,7 +283,7 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
                 else [({}, scores)]
             )
             rows += [
-                {**key, **clip, "frames": part.frames, **part.metrics, **cost}
+                {**key, **clip, "frames": part.frames, **part.metrics, **cost, **mark}
                 for clip, part in parts
             ]
     return pd.DataFrame(rows)

@@ -266,6 +266,8 @@ class Cell(Result):
     cost: Cost | None = None
     timing: Timing | None = None
     folder: Path
+    outdated: str | None = None
+    """Why today's workspace would not give this result; set by `freshness.load_results`."""
 
     def frames(self) -> pd.DataFrame:
         """Read the per-frame and per-clip values (columns of `FRAMES`); empty if there are none."""
@@ -365,6 +367,11 @@ def load(results: Path) -> list[Cell]:
         for path in sorted(results.glob(f"*/*/*/{METRICS}"))
         if path.parts[-4] not in methods or path.parts[-4:-1] in named
     ]
+
+
+def current(cells: Iterable[Cell]) -> list[Cell]:
+    """The results that are not marked as outdated. Only these may be ranked or judged."""
+    return [cell for cell in cells if not cell.outdated]
 
 
 def _named_cells(file: Path) -> set[tuple[str, ...]]:

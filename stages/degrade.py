@@ -9,6 +9,7 @@ from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
 from pipelines.runtime import placement
+from pipelines.runtime.dvc import finished
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from stages.common import SPLIT_HELP, begin, data, end, main
@@ -35,6 +36,7 @@ def degrade(arguments: Namespace) -> None:
             label=label,
             lengths=hr.lengths(),
             verify=partial(verify, stage),
+            reuse=partial(finished.reuse_clips, stage),
             here=place.here,
         )
     end(stage)

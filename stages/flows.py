@@ -12,6 +12,7 @@ from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.priors import flows, picture
 from pipelines.runtime import placement
+from pipelines.runtime.dvc import finished
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking.priors import tracked
@@ -51,6 +52,7 @@ def estimate(arguments: Namespace) -> None:
                 gpus=place.gpus,
                 here=place.here,
                 verify=partial(verify, stage),
+                reuse=partial(finished.reuse_clips, stage),
             )
         estimated = Store(out)
         summary = {**flows.summary(estimated), **errors(estimated, entry.corpus)}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from argparse import Namespace
+from dataclasses import replace
 from functools import partial
 
 from pipelines import params, synthetic
@@ -16,9 +17,10 @@ from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
 from pipelines.priors import motion_vectors
 from pipelines.runtime import placement
+from pipelines.runtime.dvc import held_out
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.trial import sample
+from pipelines.runtime.trial import ledger, sample
 from stages.common import ROOT, begin, data, end, main, prior_store
 
 log = logging.getLogger("stages.ingest")
@@ -41,6 +43,12 @@ def ingest(arguments: Namespace) -> None:
     taken = sample.names(ROOT, loaded, name, listed)
     hr_clips = [clip for clip in listed if clip.name in taken]
     lr_clips = [clip for clip in readers.list_rendered(corpus, ROOT) if clip.name in taken]
+    if isinstance(corpus, params.Footage) and corpus.hold_out and not ledger.is_trial():
+        splits = held_out.keep_splits(
+            ROOT, name, corpus, {clip.name: clip.split for clip in listed}
+        )
+        hr_clips = [replace(clip, split=splits[clip.name]) for clip in hr_clips]
+        lr_clips = [replace(clip, split=splits[clip.name]) for clip in lr_clips]
     outputs: dict[str, store_builder.Output] = {
         "hr": (data("hr", name), ["rgb"]),
         "truth": (data("truth", name), None),

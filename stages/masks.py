@@ -9,6 +9,7 @@ from pipelines import params, weights
 from pipelines.clips.store import Store
 from pipelines.priors import masks, picture
 from pipelines.runtime import placement
+from pipelines.runtime.dvc import finished
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking.priors import tracked
@@ -42,6 +43,7 @@ def segment(arguments: Namespace) -> None:
                 gpus=place.gpus,
                 here=place.here,
                 verify=partial(verify, stage),
+                reuse=partial(finished.reuse_clips, stage),
             )
         segmented = Store(out)
         summary = masks.summary(segmented)

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 
+from safetensors.torch import load_file
+
 from models import Network
 from pipelines.params import Params, Schedule
 from pipelines.runtime import tracking
@@ -35,7 +37,7 @@ def train(
     out: Path,
     headline: Callable[[int], str] | None = None,
 ) -> None:
-    """Train a network, or resume its training, and write it to `out`.
+    """Train a network, resume its training or reuse a finished one, and write it to `out`.
 
     Args:
         headline: gives the first note of the record, for the number of steps that were taken.
@@ -44,10 +46,7 @@ def train(
         VSRError: the recipe does not fit the clips, MLflow does not answer before or after the
             training, the training fails, or an input changed meanwhile.
     """
-    if finished.restore(stage, out):
-        return print(
-            "only `validate_every` has changed, which changes no weight: kept the trained network"
-        )
+    earlier = finished.find_training(stage)
     # Build the task once here, so that errors in the recipe surface before any worker starts.
     task = build()
     task_notes = getattr(task, "notes", [])
@@ -71,33 +70,41 @@ def train(
         "params": recorded_params,
         "notes": all_notes(schedule.iterations, []),
     }
-    with nullcontext() if settings.IN_PROCESS.get() else connect():
+    with nullcontext() if earlier or settings.IN_PROCESS.get() else connect():
         run = tracked.training(record, stage.inputs, loaded)
         with run.working():
-            state = load(
-                trainer.run(
-                    build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run
+            if earlier:
+                weights = load_file(earlier.weights)
+                outcome, device = earlier.record.get("kept"), earlier.record.get("device")
+                run.tag({"vsr.reused": earlier.record["run_key"]})
+            else:
+                state = load(
+                    trainer.run(
+                        build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run
+                    )
                 )
-            )
+                weights = final_weights(state)
+                outcome, device = (
+                    state.get("selection", {}).get("outcome"),
+                    devices_used.of(stage.work),
+                )
             verify(stage)
-            network.load_state_dict(final_weights(state))
-            outcome = state.get("selection", {}).get("outcome")
+            network.load_state_dict(weights)
             notes = (
                 describe(outcome, schedule.iterations, getattr(schedule, "keep", None) == "best")
                 if outcome
                 else []
             )
-            if notes:
+            if outcome and notes:
                 record |= {"kept": outcome, "notes": all_notes(outcome["steps"], notes)}
             outbox = Outbox(run, stage.work / trainer.UNSENT)
             if long is not None:
                 loss = long.loss(network)
-                outbox.curves({state["step"]: {"validation/long_clip_loss": loss}})
+                steps = outcome["steps"] if outcome else schedule.iterations
+                outbox.curves({steps: {"validation/long_clip_loss": loss}})
                 show(diverging := long_clip.describe(loss))
                 record["notes"] += diverging
-            record = saved_network.write(
-                out, network, {**record, "device": devices_used.of(stage.work)}
-            )
+            record = saved_network.write(out, network, {**record, "device": device})
             outbox.flush()
             run.tag(
                 tracking.device_tags(device=record["device"])
@@ -115,3 +122,7 @@ def train(
             )
     if notes:
         print("; ".join(notes))
+    if earlier:
+        print(
+            f"reused the finished training of {earlier.record['name']}, which read the same inputs"
+        )

@@ -2,27 +2,41 @@
 
 from __future__ import annotations
 
+import logging
 from argparse import Namespace
 
-from pipelines.report.analysis import answer, claims
+from pipelines import results
+from pipelines.report.analysis import answer, claims, outdated
 from pipelines.report.papers import verdicts
 from pipelines.report.render import page
 from pipelines.runtime import tracking
+from pipelines.runtime.dvc import freshness, report_state
 from pipelines.runtime.dvc.lineage import verify_outputs
 from pipelines.runtime.tracking import claims as tracked_claims
-from pipelines.runtime.tracking import tracked
+from pipelines.runtime.tracking import mirror, tracked
 from stages.common import ROOT, begin, end, main
+
+log = logging.getLogger("stages.report")
 
 
 def report(arguments: Namespace) -> None:
     """Write `report/` from all existing results, log it to MLflow and print its conclusion."""
     stage, loaded = begin("report")
     tracking.preflight()
-    cells = page.publish(loaded, ROOT)
+    marked = page.publish(loaded, ROOT, freshness.load_results(ROOT))
     verify_outputs(stage)
-    tracked.report(ROOT / "report", cells, loaded)
+    mirror.update(stage, marked, loaded)
+    tracked.report(ROOT / "report", marked, loaded)
+    cells = results.current(marked)
     findings = claims.findings(loaded, cells)
-    tracked_claims.log(findings)
+    stale = {cell.method for cell in marked if cell.outdated}
+    tracked_claims.log(
+        findings,
+        [key for key, claim in loaded.claims.items() if stale.intersection(claim.experiments)],
+    )
+    report_state.note_mirrored(ROOT)
+    if warning := outdated.count(outdated.rows(loaded, marked)):
+        log.warning(warning)
     answers = next(iter(answer.by_metric(loaded, cells)), [])
     paper_verdicts = verdicts.of_results(loaded, cells)
     sentences = (

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.clips import fit
+from pipelines.clips.storage.writer import is_finished
 from pipelines.clips.store import Store, assemble
 from pipelines.results import DEFERRED, Restored
 from pipelines.runtime.dvc.lineage import Stage, verify
@@ -115,18 +116,22 @@ def restore_clips(
     """
     from pipelines.restoring.clips import Restore
     from pipelines.runtime import placement
+    from pipelines.runtime.dvc import finished
     from pipelines.runtime.ray import devices_used, store_builder
 
     record = saved_network.read(data("trained", about.method))
     lr = Store(data("lr", about.corpus, about.degradation))
     clips = lr.names(about.split)
     prior = _prior(about.method, about.corpus, about.degradation)
-    if record.get("pretrained"):
-        _announce(about.method, passes, lr, clips)
+    if out in stage.outs:  # otherwise no frames are kept
+        finished.reuse_clips(stage, clips, work / "restored")
+    new = [clip for clip in clips if not is_finished(work / "restored", clip)]
+    if record.get("pretrained") and new:
+        _announce(about.method, passes, lr, new)
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
     network = saved_network.has_weights(checkpoint.parent)
     with placement.placed(
-        _seconds(record, checkpoint, placement.pixels(lr, clips)), work, network
+        _seconds(record, checkpoint, placement.pixels(lr, new)), work if new else None, network
     ) as place:
         about = about.model_copy(update={"device": devices_used.of(work)})
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")

@@ -60,7 +60,7 @@ def _run(clips: int, frames: int) -> tuple[dict[str, float], dict[str, float]]:
         while command.poll() is None:
             stage = [
                 "",
-                *re.findall(r"^\[(\S+)\] started", (root / "output.log").read_text(), re.MULTILINE),
+                *re.findall(r"^\[(\S+)\] done", (root / "output.log").read_text(), re.MULTILINE),
             ][-1]
             peaks[stage] = max(peaks.get(stage, 0), _largest(command.pid))
             time.sleep(0.2)

@@ -85,14 +85,15 @@ def diagnose(
 
 def _add_recipe(name: str, diagnoses: list[Diagnosis], scale: int) -> str:
     """Add a diagnosed recipe and a suite of pretrained networks; return a message for the user."""
-    from pipelines import params, results
+    from pipelines import params
+    from pipelines.runtime.dvc import freshness
     from pipelines.tools.diagnosis import pick as picking
     from pipelines.tools.diagnosis import recipe
     from pipelines.tools.diagnosis.candidates import candidates
 
     root = params.workspace()
     loaded = params.load()
-    cells = results.load(root / "results")
+    cells = freshness.current_results(root, loaded)
     ranked = []
     # If no result ranks the methods for this clip, the note of `candidates` says how they were
     # ranked instead.
@@ -181,12 +182,13 @@ def pick(
     recommends `vsr tune` instead.
     """
     prepare_process()
-    from pipelines import params, results
+    from pipelines import params
+    from pipelines.runtime.dvc import freshness
     from pipelines.tools.diagnosis import pick as picking
 
     _check_picture(picture)
     loaded = params.load()
-    cells = results.load(params.workspace() / "results")
+    cells = freshness.current_results(params.workspace(), loaded)
     if not cells:
         raise VSRError(
             "there are no results to pick a method from: run "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 from itertools import chain
@@ -16,6 +17,8 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:
     from pipelines.params import Params
     from pipelines.results import Cell
+
+log = logging.getLogger(__name__)
 
 
 Jobs = Annotated[
@@ -137,7 +140,10 @@ def repro(
         raise typer.Exit(1)
     if not dry and not ledger.is_trial() and (not targets or {*targets} & {*loaded.tested, REPORT}):
         print()
-        _show_answers(loaded, results.load(root / "results"), root)
+        whole = not targets and not skip_missing  # then DVC has just compared every stage
+        _show_answers(
+            loaded, results.load(root / "results") if whole else _current(loaded, root), root
+        )
         print("Tables:  vsr report")
 
 
@@ -172,29 +178,40 @@ def report(
     from rich.console import Console
 
     from pipelines import params, results
+    from pipelines.report.analysis import outdated
     from pipelines.report.render import formats, page
+    from pipelines.runtime.dvc import freshness
 
     root = params.workspace()
     loaded = params.load()
     if latex is not None:
         return _print_latex(loaded, root, latex)
     if tables:
-        return formats.show_tables(loaded, results.load(root / "results"), Console())
-    cells = page.publish(loaded, root)
+        return formats.show_tables(loaded, _current(loaded, root), Console())
+    marked = page.publish(loaded, root, freshness.load_results(root))
+    for line in outdated.lines(loaded, marked):
+        log.warning(line)
+    cells = results.current(marked)
     formats.show_tables(loaded, cells, Console())
     _show_answers(loaded, cells, root)
 
 
+def _current(loaded: Params, root: Path) -> list[Cell]:
+    from pipelines.runtime.dvc import freshness
+
+    return freshness.current_results(root, loaded)
+
+
 def _print_latex(loaded: Params, root: Path, suite: str) -> None:
-    from pipelines import params, results
+    from pipelines import params
     from pipelines.report.analysis import claims, tables
     from pipelines.report.render import latex
     from pipelines.report.render.claims import as_latex
 
     if suite == "claims" and loaded.claims and suite not in loaded.suites:
-        return print(as_latex(claims.findings(loaded, results.load(root / "results"))), end="")
+        return print(as_latex(claims.findings(loaded, _current(loaded, root))), end="")
     params.entry("suite", loaded.suites, suite)
-    table = tables.suite(loaded, suite, results.load(root / "results"))
+    table = tables.suite(loaded, suite, _current(loaded, root))
     if not table.shown:
         raise VSRError(f"the suite {suite} has no results: run `vsr repro --suite {suite}`.")
     print(latex.latex(table), end="")

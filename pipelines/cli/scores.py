@@ -168,14 +168,15 @@ def compare(
     """
     from rich.console import Console
 
-    from pipelines import params, results
+    from pipelines import params
     from pipelines.report.analysis import answer, statistics
     from pipelines.report.analysis import compare as comparing
+    from pipelines.runtime.dvc import freshness
 
     if as_json and as_csv:
         raise VSRError("--json and --csv exclude each other: choose one.")
-    cells = results.load(params.workspace() / "results")
     loaded = params.load()
+    cells = freshness.current_results(params.workspace(), loaded)
     comparisons = comparing.compare(
         loaded,
         cells,

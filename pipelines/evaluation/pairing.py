@@ -137,10 +137,15 @@ def clips(
     ):
         lacking -= matching.by_name(failed, lacking).keys()
         if lacking and not (common and matches):
+            name = min(lacking)
+            spare = sorted(restored.keys() - set(matches.values())) if name in truth else []
+            if len(fitting := [each for each in spare if matching.by_name([each], [name])]) > 1:
+                raise VSRError(
+                    f"the clip {name!r} could be any of {listed(fitting)} in {where}: rename the right one to {name}, and move the others away."
+                )
             advice = ", or score those that both have with --common" if matches else ""
             raise VSRError(
-                f"{where} lacks the clip {min(lacking)!r}: "
-                f"give folders with the same clips{advice}."
+                f"{where} lacks the clip {name!r}: give folders with the same clips{advice}."
             )
         if lacking:
             notes.append(

@@ -87,8 +87,8 @@ class Footage(Described):
     folders with a G-buffer next to every frame, as EXR or NPZ (`gbuffers`).
 
     `splits` maps names of clips to splits. `hold_out` moves so many further clips into other splits,
-    evenly spaced in the order of their names, as in `{validation: 2, test: 4}`. All others are in
-    `split`. `fps` is the frame rate of
+    evenly spaced in the order of their names, as in `{validation: 2, test: 4}`. They stay there when
+    clips are added or removed. All others are in `split`. `fps` is the frame rate of
     PNG frames, 25 by default; videos have their own. `normals` is the coordinate system of the
     normals in G-buffers: `world`, the default, as Blender writes them, or `camera` (x right, y
     down, z forward). Only normals in camera coordinates can follow a flipped crop. `exclude` names

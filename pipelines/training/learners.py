@@ -16,6 +16,7 @@ from pipelines.monitoring import Metrics
 from pipelines.networks import duplicate, set_layout
 from pipelines.params import Learning, Schedule
 from pipelines.support.errors import VSRError
+from pipelines.training import ranks
 from pipelines.training.optimisation.muon import Muon
 from pipelines.training.schedules import rate
 
@@ -124,11 +125,13 @@ class Learner:
         self._scaler.scale(_total(terms) * weight).backward()
         self._accumulated.append((weight, {name: term.detach() for name, term in terms.items()}))
 
-    def update(self, terms: dict[str, Tensor], step: int, weight: float = 1.0) -> Metrics:
+    def update(
+        self, terms: dict[str, Tensor], step: int, weight: float = 1.0, average: bool = False
+    ) -> Metrics:
         """Backpropagate a step's last micro-batch, then take one optimiser step.
 
         The loss is the sum of `terms`, times `weight`. Its gradient is added to those accumulated
-        since the previous update.
+        since the previous update. With `average`, the ranks then exchange their gradients.
 
         Returns:
             The `loss` and its terms if there are several, as weighted means over the micro-batches,
@@ -140,6 +143,8 @@ class Learner:
             VSRError: the loss or its gradient is not finite.
         """
         self.accumulate(terms, weight)
+        if average:
+            ranks.average_gradients(self.network)
         parts, self._accumulated = self._accumulated, []
         total_weight = sum(share for share, _ in parts)
         terms = {

@@ -27,6 +27,7 @@ from pipelines.params import Precision, Schedule, Training
 from pipelines.restoring.compilation import compiler_errors
 from pipelines.restoring.speed import tensor_float
 from pipelines.support.errors import VSRError
+from pipelines.training import ranks
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.batches.prefetch import gpu_module
@@ -304,7 +305,8 @@ class _Updates:
                 self._same_buffers(),
             ):
                 learner.accumulate(self._terms(loss, next(batches)), weight)
-        return learner.update(self._terms(loss, next(batches)), step, last)
+        average = self._world > 1 and not isinstance(loss, DistributedDataParallel)
+        return learner.update(self._terms(loss, next(batches)), step, last, average)
 
     def _terms(self, loss: nn.Module, batch: Batch) -> dict[str, Tensor]:
         with self._autocast():
@@ -332,8 +334,11 @@ class _Updates:
         loss = _Loss(self._task, learner)
         if self._world == 1:
             return loss
-        unused = is_foreign(learner.network)  # ours use all their parameters in every step
-        return DistributedDataParallel(loss, broadcast_buffers=False, find_unused_parameters=unused)
+        if is_foreign(learner.network):
+            for network in dict.fromkeys([learner.network, learner.final]):
+                ranks.broadcast(network.parameters())
+            return loss
+        return DistributedDataParallel(loss, broadcast_buffers=False)
 
 
 def _memory(device: torch.device) -> Metrics:
@@ -367,6 +372,8 @@ def _validate(
     """Validate on all views, divided among the ranks; return all results in the views' order."""
     network = task.learners[0].final
     network.eval()
+    if world > 1:  # each rank has its own statistics, and those of rank 0 are saved
+        ranks.broadcast(ranks.saved_buffers(network))
     results = [task.validate(network, view, device) for view in task.views[rank::world]]
     if group is None:
         return results

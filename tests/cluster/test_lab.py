@@ -158,7 +158,7 @@ def test_a_study_of_real_footage_survives_outages(shared_data, shared_weights, l
 
     log = lab.hosts.run("laptop", "vsr", "submit", cwd=STUDY)
     print(job.log.read_text(), log)
-    assert stages(job.log.read_text(), "uploaded") & stages(log, "started") <= {
+    assert stages(job.log.read_text(), "uploaded") & stages(log, "done") <= {
         "code",
         "source@mine",
     }

@@ -89,7 +89,7 @@ def test_a_clone_without_the_footage_pulls_and_runs_nothing(project, tmp_path):
     recall_analyses(clone.root)
     said = clone.run("vsr", "repro", "--pull")
     assert "../clips is not on this machine" in said
-    assert set(re.findall(r"\[(\S+)\] started", said)) <= {"code", "source@mine"}
+    assert set(re.findall(r"\[(\S+)\] done", said)) <= {"code", "source@mine"}
     assert clone.locked() == project.locked() and (clone.root / "report/index.html").is_file()
     edit(clone, "b: test", "a: test")
     assert "ingest@mine needs ../clips" in clone.run("vsr", "repro", "--pull", status=1)

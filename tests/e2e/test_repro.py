@@ -578,7 +578,7 @@ def test_experiments_are_checked_before_any_stage_runs(project: Project) -> None
         output = project.run("vsr", "repro", "train@seem", status=1)
         assert (
             "error: params.yaml: experiments.seem: seem_basicvsr takes masks: set `prior`" in output
-            and "started" not in output
+            and "] done" not in output
         )
     finally:
         choices.put(project.root, before)

@@ -25,7 +25,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import hook
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
-from tests.support import choices
+from tests.support import choices, forking
 
 ROOT = Path(__file__).resolve().parents[2]
 ANALYSES = ".vsr/syntax.json"
@@ -157,6 +157,21 @@ def recall_analyses(root: Path) -> None:
     """Give a workspace the analysis of the code, on which its first command would spend seconds."""
     (root / ANALYSES).parent.mkdir(exist_ok=True)
     (root / ANALYSES).write_bytes(_analyses())
+
+
+def workspace(root: Path, files: dict[str, str]) -> Project:
+    """A new workspace of this checkout's code, with these files, whose stages are forked."""
+    project = Project(root.parent)
+    project.environment["PYTHONPATH"] = str(ROOT)
+    project.run("vsr", "init", root.name)
+    project.root = root
+    recall_analyses(root)
+    for name, text in files.items():
+        (root / name).write_text(text)
+    for address in forking.variables().values():
+        path = f"{Path(address).parent}{os.pathsep}{project.environment['PATH']}"
+        project.environment |= {ADDRESS: address, "PATH": path}
+    return project
 
 
 def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:

@@ -92,6 +92,8 @@ def relock(
         changed = {
             name for name in needed - {fingerprints.STAGE, *checksums} if stages[name].changed()
         }
+        for name in (stage.name for stage in trainings if stage.name in entries.keys() - changed):
+            repo.stage_cache.save(stages[name])  # so that an undone edit finds the training
         return sorted(
             stage.name
             for stage in trainings

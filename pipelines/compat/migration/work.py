@@ -85,7 +85,7 @@ def _old_keys(stage: lineage.Stage, before: Entries, written: Mapping[str, str])
     without_profile = [path for path in code if path.parent != fingerprints.PROFILES]
     # Release 0.4 added the profile to the key, and left out `validate_every`.
     for paths, values in (
-        (code, lineage._effective(stage.params)),
+        (code, lineage.effective(stage.params)),
         (without_profile, stage.params),
     ):
         for hashes in product(

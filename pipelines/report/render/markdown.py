@@ -21,6 +21,13 @@ def markdown(content: Mapping[str, Any]) -> str:
         content["unrun"],
     )
     parts += [text(line) + "\n" for line in lead if line]
+    if content["outdated"]:
+        stale = [list(map(text, row)) for row in content["outdated"]]
+        parts += [
+            "## Outdated results\n",
+            content["outdated_count"] + "\n",
+            grid(content["outdated_columns"], stale),
+        ]
     if content["claims"]:
         parts += [
             "## Claims\n",

@@ -18,6 +18,7 @@ from pipelines.report.analysis import (
     facts,
     families,
     footage,
+    outdated,
     overview,
     statistics,
     tables,
@@ -28,15 +29,17 @@ from pipelines.report.render import claims as claim_tables
 from pipelines.report.render.latex import latex
 from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
-from pipelines.results import Cell, load
+from pipelines.results import Cell, current, load
 from pipelines.support.atomic import atomic_folder
 
 Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
 """Test pairs, each with its applicable results in the order of the methods."""
 
 
-def publish(params: Params, root: Path) -> list[Cell]:
-    """Write `report/` atomically in the workspace `root`, from its `results/`.
+def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list[Cell]:
+    """Write `report/` atomically in the workspace `root`, from its results.
+
+    `cells` come from `freshness.load_results`. Without them, all of `results/` counts as current.
 
     Returns:
         All results.
@@ -44,7 +47,7 @@ def publish(params: Params, root: Path) -> list[Cell]:
     Raises:
         VSRError: a result is damaged.
     """
-    cells = leaks.marked(load(root / "results"), params, root)
+    cells = leaks.marked(load(root / "results") if cells is None else cells, params, root)
     with atomic_folder(root / "report") as out:
         write(params, cells, out, versions(), player.read(root))
     return cells
@@ -92,7 +95,8 @@ def write(
     """Write all files of the report into `out`, from the results that params.yaml names.
 
     The files are index.html, report.md, results.csv, `latex/<suite>.tex` and those for DVC. Claims
-    add claims.csv, claims.tex and claims.svg. Missing and inapplicable results are shown as such; results that params.yaml no longer names are
+    add claims.csv, claims.tex and claims.svg. Outdated results are listed apart, and in outdated.csv.
+    Missing and inapplicable results are shown as such; results that params.yaml no longer names are
     ignored. The same inputs give the same bytes. The page begins with the `preview`, whose frames
     are the only other files that it refers to.
 
@@ -103,7 +107,15 @@ def write(
     methods = list(params.tested)
     cells = [cell for cell in results if (cell.method, cell.corpus, cell.degradation) in named]
     cells.sort(key=lambda cell: methods.index(cell.method))
+    stale = outdated.rows(params, cells)
+    warnings = "".join(f"% {' '.join(line.split())}\n" for line in outdated.lines(params, cells))
+    cells = current(cells)
     content = _content(params, methods, cells, versions)
+    content |= {
+        "outdated": stale,
+        "outdated_columns": outdated.COLUMNS,
+        "outdated_count": outdated.count(stale),
+    }
     scripts = ("viewer.js.j2", "picker.js.j2", *["player.js.j2"] * bool(preview))
     page = templates.render(
         "page.html.j2",
@@ -116,7 +128,9 @@ def write(
     _write(out / "results.csv", overview.csv(params, tables.tested_pairs(params), methods, cells))
     for table in filter(lambda table: table.shown, content["suites"]):
         (out / "latex").mkdir(exist_ok=True)
-        _write(out / "latex" / f"{table.key}.tex", latex(table))
+        _write(out / "latex" / f"{table.key}.tex", warnings + latex(table))
+    if stale:
+        _write(out / "outdated.csv", outdated.as_csv(stale))
     if content["claims"]:
         _write(out / "claims.csv", claim_tables.as_csv(content["claims"]))
         _write(out / "claims.tex", claim_tables.as_latex(content["claims"]))

@@ -39,6 +39,11 @@ def is_fingerprint(path: Path) -> bool:
     return path == PARALLAX or path.parent in (NETWORKS, STAGES, RECIPES, PROFILES)
 
 
+def recall(root: Path) -> None:
+    """Load a workspace's saved analyses of source files, which saves parsing them."""
+    imports.recall(root / _ANALYSES)
+
+
 def of(path: Path, root: Path) -> dict[str, str]:
     """Compute the fingerprint that belongs at `path` in the workspace `root`, as source file: hash.
 
@@ -215,7 +220,7 @@ def _cached(path: Path, root: Path) -> dict[str, str]:
         contents, fingerprint = _checked[root / path]
         if all(file.read_bytes() == content for file, content in contents.items()):
             return fingerprint | inherited
-    imports.recall(root / _ANALYSES)
+    recall(root)
     files = _files(path, root)
     _checked[root / path] = (
         {file: file.read_bytes() for file in files.values()},
@@ -235,7 +240,7 @@ def write(root: Path) -> list[Path]:
         VSRError: params.yaml is invalid, a file is not valid Python, or one of the user's networks
             is named like a module of `models`.
     """
-    imports.recall(root / _ANALYSES)
+    recall(root)
     wanted = {path: _content_or_draft(path, root) for path in _paths(root)}
     modules_by_path = _degradation_modules(root)
     contents = {

@@ -19,7 +19,7 @@ import filelock
 
 from pipelines.params import Params
 from pipelines.params.cells import Selection, select
-from pipelines.runtime.dvc import sources
+from pipelines.runtime.dvc import merging, sources
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.support import atomic
 from pipelines.support.checkout import CELLS
@@ -50,6 +50,7 @@ def refresh(root: Path, loaded: Params, targets: Iterable[str] = ()) -> bool:
     """
     if not is_used(root):
         return False
+    merging.resolve(root)
     present = selected(root, loaded).stages(loaded)
     names = {target.rpartition(":")[2] for target in targets}  # DVC accepts `dvc.yaml:STAGE`
     new = select(loaded, names).stages(loaded) & names - present

@@ -48,16 +48,19 @@ class RunningStage:
         progress: from 0 to 1, if known.
         ends: when it ends by its own estimate.
         last_line: the last line that it printed.
+        reused: whether it took finished work, so that its time says nothing about the next run.
     """
 
     began: float
     progress: float | None = None
     ends: float | None = None
     last_line: str = ""
+    reused: bool = False
 
     def update(self, line: str, now: float) -> None:
         """Record an output line, and the progress and remaining time that it reports, if any."""
         self.last_line = line
+        self.reused |= line.startswith("reused ")
         if (progress := progress_of(line)) is not None:
             self.progress = progress
         if left := _TIME_LEFT.search(line):
@@ -77,7 +80,7 @@ class RunningStage:
 
 
 class LineDisplay:
-    """Prints a line when a stage starts or ends, and a summary every minute.
+    """Prints a line when a stage ends, and a summary every minute.
 
     Args:
         graph: the dependencies of every stage.
@@ -140,7 +143,7 @@ class LineDisplay:
         with self._lock:
             row = self._running[stage]
             seconds = self._clock() - row.began
-            if succeeded and CACHED not in row.last_line:
+            if succeeded and CACHED not in row.last_line and not row.reused:
                 self._times.record(stage, seconds)
                 # The new duration also changes the estimates for other stages of this kind.
                 self._expected = self._times.expected(self._todo)
@@ -171,7 +174,7 @@ class LineDisplay:
             self._print(f"[{stage}] {line}")
 
     def _show_start(self, stage: str) -> None:
-        self._print(f"[{stage}] started")
+        """Only a live table shows that a stage has started."""
 
     def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
         result = f": {_shorten(stage, result)}" if result else ""

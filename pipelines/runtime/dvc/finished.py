@@ -1,56 +1,142 @@
-"""Restores a finished training from DVC's cache instead of training it again.
+"""Takes finished work from DVC's cache, when DVC reruns a stage for something that it never reads.
 
-This applies when DVC reruns the stage for a param that is not part of the run key, such as
-`validate_every`.
+A training is reused under another name, and beside other test clips. Clip stores are reused clip
+by clip. `history.py` compares the inputs.
 """
 
 from __future__ import annotations
 
 import json
-import shutil
+import logging
+import tempfile
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-from pipelines.runtime.dvc import lockfile
+from pipelines.clips.storage import writer
+from pipelines.clips.store import Store
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import lineage, lockfile
+from pipelines.runtime.dvc.history import History, Rows
 from pipelines.runtime.dvc.lineage import Stage
-from pipelines.support.atomic import atomic_folder
+from pipelines.runtime.dvc.lockfile import Entry
+from pipelines.runtime.ray import devices_used
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
-from pipelines.training.saved_network import RECORD
+from pipelines.training.saved_network import RECORD, WEIGHTS, Record
+
+log = logging.getLogger(__name__)
+
+_NAMES = ("corpus", "degradation", "prior", "profile", "start")
+"""The keys of an experiment or start that only name what its other dependencies contain."""
 
 
-def restore(stage: Stage, out: Path) -> bool:
-    """Restore the output folder `out` from DVC's cache, and return whether that was done.
+@dataclass(frozen=True)
+class Training:
+    """A finished training: the file of its weights in DVC's cache, and its record."""
 
-    It is restored only if dvc.lock records it with different params but the same run key. Equal
-    params mean that the stage was forced or that its output is meant to be regenerated.
+    weights: Path
+    record: Record
+
+
+def find_training(stage: Stage, history: History | None = None) -> Training | None:
+    """Find a finished training with a stage's recipe, seed, initial weights, code and clips.
+
+    Test clips do not count: a training without validation clips shows its curves on them, but
+    never selects weights by them.
+
+    Raises:
+        VSRError: the remote may have such a training, and fails.
     """
-    from dvc.repo import Repo
-    from dvc_data.hashfile.hash_info import HashInfo
-    from dvc_data.hashfile.tree import Tree
+    history = history or History(stage.root, pull=True)
+    for entry in _candidates(stage, history):
+        if _recipe(entry.get("params", {})) != _recipe(stage.params):
+            continue
+        stores = history.changed_stores(lockfile.hashes(entry, "deps"), stage.hashes)
+        if stores is None or any(_trained_on(old) != _trained_on(new) for old, new in stores):
+            continue
+        record, weights = (history.file(_output(entry), name) for name in (RECORD, WEIGHTS))
+        if record and weights:
+            return Training(weights, json.loads(record.read_bytes()))
+    return None
 
-    try:
-        entry = lockfile.read(stage.root).get(stage.name)
-    except (VSRError, AttributeError, TypeError):
-        # A parallel stage's DVC is rewriting dvc.lock. Training again gives the same bytes.
-        return False
-    if entry is None or entry.get("params") == stage.params:
-        return False
-    recorded_hash = (
-        lockfile.by_path(entry, "outs").get(out.relative_to(stage.root).as_posix(), {}).get("md5")
-    )
-    with Repo(str(stage.root)) as repo:
-        cache = repo.cache.local
-    if not recorded_hash or not cache.exists(recorded_hash):
-        return False
-    files = {
-        "/".join(key): Path(cache.oid_to_path(digest.value))
-        for key, _, digest in Tree.load(cache, HashInfo("md5", str(recorded_hash)))
-    }
-    if (
-        not all(file.is_file() for file in files.values())
-        or json.loads(files[RECORD].read_text()).get("run_key") != stage.run_key
-    ):
-        return False
-    with atomic_folder(out) as building:
-        for name, file in files.items():
-            shutil.copyfile(file, building / name)
-    return True
+
+def reuse_clips(stage: Stage, clips: Collection[str], folder: Path) -> None:
+    """Add to a folder of finished clips those that an earlier run made from the same inputs.
+
+    This suits a stage with one store as its output, whose clips depend only on the clips of the same
+    name in its inputs.
+    """
+    history = History(stage.root, pull=False)
+    keys = [key for values in stage.params.values() for key in values]
+    reused = 0
+    for entry in _candidates(stage, history, *keys):
+        if entry.get("params", {}) != stage.params:
+            continue
+        stores = history.changed_stores(lockfile.hashes(entry, "deps"), stage.hashes)
+        if stores is None:
+            continue
+        same = [
+            clip
+            for clip in clips
+            if all(old.get(clip) == new.get(clip) for old, new in stores)
+            and not writer.is_finished(folder, clip)
+            and clip in (history.rows(_output(entry)) or ())
+        ]
+        reused += _extract(history, _output(entry), same, folder) if same else 0
+        if reused == len(clips):
+            break
+    if reused:
+        log.info("reused %d of %d clips from earlier runs", reused, len(clips))
+
+
+def _extract(history: History, output: str, clips: list[str], folder: Path) -> int:
+    """Copy clips out of a store in the cache, and return how many of them were whole."""
+    files = history.files(output)
+    count = 0
+    with tempfile.TemporaryDirectory() as links:
+        for name, md5 in files.items():
+            Path(links, name).symlink_to(history.cache.path(md5))
+        store = Store(links)
+        lost = set()
+        for clip in map(store.clip, clips):
+            try:
+                if clip.file not in lost:
+                    store.extract(clip.name, folder)
+                    count += 1
+            except VSRError:
+                lost.add(clip.file)
+                history.cache.check(files[clip.file])  # reports and removes a damaged one
+    if count and (devices := store.about.get("device")):
+        for device in devices.split("+"):
+            devices_used.note(folder.parent, device)
+    return count
+
+
+def _candidates(stage: Stage, history: History, *words: str) -> Iterator[Entry]:
+    """The finished runs with a stage's code; none if it is forced, or timed by a trial."""
+    if not (settings.FORCED.get() or settings.TRIAL.get()):
+        code = (
+            md5 for path, md5 in stage.hashes.items() if fingerprints.is_fingerprint(Path(path))
+        )
+        yield from history.entries(*code, *words)
+
+
+def _output(entry: Entry) -> str:
+    return next(iter(lockfile.hashes(entry, "outs").values()), "")
+
+
+def _recipe(params: Mapping[str, Mapping[str, Any]]) -> list[object]:
+    """The values of a training's params that can change its weights."""
+    return [
+        lineage.effective({key: each for key, each in value.items() if key not in _NAMES})
+        if isinstance(value, Mapping)
+        else value
+        for file in sorted(params)
+        for value in params[file].values()
+    ]
+
+
+def _trained_on(rows: Rows) -> list[dict[str, Any]]:
+    return [row for row in rows.values() if row["split"] != "test"]

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import cells_file, sources
+from pipelines.runtime.dvc import cells_file, report_state, sources
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
+
+_FORCE = re.compile(r"--force(-downstream)?|--no-run-cache|-[ipPRsqv]*f[ipPRsqv]*")
+"""The options of `dvc repro` that ask for work to be done again."""
 
 
 def prepare(root: Path, words: Sequence[str]) -> None:
@@ -22,13 +28,21 @@ def prepare(root: Path, words: Sequence[str]) -> None:
         return
     given = set(words)
     runs = bool(given & {"repro", "run"})
+    if runs and any(map(_FORCE.fullmatch, words)):
+        os.environ[settings.FORCED.name] = "1"
     with suppress(VSRError, OSError):
+        if runs and "--dry" not in given:
+            report_state.refresh(root)
         loaded = params.load(root / "params.yaml")
         cells_file.refresh(root, loaded, words if runs else ())
         ingests = any(word.rpartition(":")[2].startswith(("ingest", "given")) for word in words)
         skips = ingests and given & {"-s", "-sf", "-fs", "--single-item", "--downstream"}
         if skips or given & {"status", "commit", "--dry"}:
             sources.record(root, loaded, loaded.corpora)
+        if given & {"metrics", "plots"}:  # they show the files of the last report
+            from pipelines.runtime.dvc import freshness
+
+            freshness.current_results(root, loaded)
 
 
 def guard_transfers(root: Path, words: Sequence[str]) -> None:

@@ -95,6 +95,11 @@ def stage(name: str, root: Path) -> Stage:
     return identity
 
 
+def planned(name: str, root: Path, unwritten: str) -> Stage:
+    """Like `stage`, before a run: the dependencies in the folder `unwritten` get empty hashes."""
+    return _as_dvc_sees_it(name, root, unwritten)
+
+
 def _edited_code(identity: Stage) -> list[str]:
     return fingerprints.edited(
         filter(fingerprints.is_fingerprint, map(Path, identity.hashes)), identity.root
@@ -102,7 +107,7 @@ def _edited_code(identity: Stage) -> list[str]:
 
 
 @cached_params()
-def _as_dvc_sees_it(name: str, root: Path) -> Stage:
+def _as_dvc_sees_it(name: str, root: Path, *unwritten: str) -> Stage:
     from dvc.exceptions import DvcException
     from dvc.stage.exceptions import StageNotFound
 
@@ -110,7 +115,7 @@ def _as_dvc_sees_it(name: str, root: Path) -> Stage:
         dvc_stage = _defined(
             name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml"))
         )
-        params, hashes, key = _identity(name, dvc_stage)
+        params, hashes, key = _identity(name, dvc_stage, *unwritten)
         outs = tuple(Path(str(out.fs_path)) for out in dvc_stage.outs)
     except FileNotFoundError as error:
         raise VSRError(
@@ -159,7 +164,7 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
 
 
 def _identity(
-    name: str, dvc_stage: PipelineStage
+    name: str, dvc_stage: PipelineStage, *unwritten: str
 ) -> tuple[dict[str, dict[str, object]], dict[str, str], str]:
     """The params, hashes and run key of a DVC stage."""
     params: dict[str, dict[str, object]] = {}
@@ -169,8 +174,8 @@ def _identity(
         if hasattr(dependency, "read_params"):
             params[path] = dependency.read_params()
         else:
-            hashes[path] = str(dependency.get_hash().value)
-    return params, hashes, run_key(name, _effective(params), hashes)
+            hashes[path] = "" if path.startswith(unwritten) else str(dependency.get_hash().value)
+    return params, hashes, run_key(name, effective(params), hashes)
 
 
 def run_key(name: str, params: object, hashes: Mapping[str, str]) -> str:
@@ -181,7 +186,7 @@ def run_key(name: str, params: object, hashes: Mapping[str, str]) -> str:
     return hashlib.sha256(identity.encode()).hexdigest()[:16]
 
 
-def _effective(params: object) -> object:
+def effective(params: object) -> object:
     """Drop `validate_every` from nested params wherever validation cannot affect the weights.
 
     Validation affects them with `keep: best` or with `patience`.
@@ -190,7 +195,7 @@ def _effective(params: object) -> object:
         return params
     decides = params.get("keep") == "best" or params.get("patience") is not None
     return {
-        key: _effective(value) for key, value in params.items() if decides or key != VALIDATE_EVERY
+        key: effective(value) for key, value in params.items() if decides or key != VALIDATE_EVERY
     }
 
 
@@ -307,18 +312,23 @@ def _edits(begun: Stage) -> Iterator[str]:
     except VSRError as error:
         yield str(error).rstrip(".")
         return
-    old, new = _flat(begun.params), _flat(now.params)
-    for key in [*old, *(key for key in new if key not in old)]:
-        if old.get(key) != new.get(key):
-            was, is_now = (
-                repr(values[key]) if key in values else "nothing" for values in (old, new)
-            )
-            yield f"{key} was {was} and now is {is_now}"
+    yield from param_changes(begun.params, now.params)
     for path in [*begun.hashes, *(path for path in now.hashes if path not in begun.hashes)]:
         if begun.hashes.get(path) != now.hashes.get(path):
             yield f"{path} changed"
     if code:
         yield f"{' and '.join(code)} changed"
+
+
+def param_changes(before: Mapping[str, object], now: Mapping[str, object]) -> Iterator[str]:
+    """Yield a phrase with both values for each param that differs. They are nested by file and key."""
+    old, new = _flat(before), _flat(now)
+    for key in [*old, *(key for key in new if key not in old)]:
+        if (key in old, old.get(key)) != (key in new, new.get(key)):
+            was, is_now = (
+                repr(values[key]) if key in values else "nothing" for values in (old, new)
+            )
+            yield f"{key} was {was} and now is {is_now}"
 
 
 def _flat(params: Mapping[str, object], prefix: str = "") -> dict[str, object]:

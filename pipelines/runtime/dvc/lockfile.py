@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -22,16 +23,28 @@ def read(root: Path) -> Entries:
         VSRError: the file is damaged.
     """
     from dvc.exceptions import DvcException
-    from dvc.utils.serialize import parse_yaml
 
     if not (root / LOCK).is_file():
         return {}
     try:
-        return parse_yaml((root / LOCK).read_text(encoding="utf-8"), str(LOCK))["stages"]
+        return parse((root / LOCK).read_text(encoding="utf-8"))
     except (DvcException, KeyError) as error:
         raise VSRError(
             f"{root / LOCK} is damaged ({error}): restore it from git or a backup."
         ) from error
+
+
+def parse(text: str) -> Entries:
+    """The entries in the text of a dvc.lock."""
+    from dvc.utils.serialize import parse_yaml
+
+    return parse_yaml(text, str(LOCK))["stages"]
+
+
+def texts(root: Path) -> list[str]:
+    """The YAML of each entry of dvc.lock, without its name. Parsing all of them takes a second."""
+    text = (root / LOCK).read_text(errors="replace") if (root / LOCK).is_file() else ""
+    return re.split(r"^  \S.*\n", text, flags=re.MULTILINE)[1:]
 
 
 def write(root: Path, entries: Entries) -> None:

@@ -35,11 +35,12 @@ class Times:
 
     They are used only for estimates, so a missing or unreadable file counts as empty. `work` gives
     the current amount of work of some stages, in any unit; their estimates are scaled in proportion
-    to it.
+    to it. The stages in `reused` count as taking no time.
     """
 
     def __init__(self, path: Path, work: Mapping[str, float] = MappingProxyType({})) -> None:
         self._path, self._work = path, work
+        self.reused: set[str] = set()
         self._seconds = _numbers(path)
         self._past_work = _numbers(path.with_suffix(".work.json"))
 
@@ -66,6 +67,8 @@ class Times:
         }
 
         def estimate(stage: str) -> float:
+            if stage in self.reused:
+                return 0.0
             if stage in self._seconds:
                 return self._scaled(stage, stage)
             if stage in self._work:
@@ -125,7 +128,7 @@ def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
     order = [kind(stage) for stage in TopologicalSorter(graph).static_order()]
     kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
     lines = [f"{len(todo)} stage{'s' if len(todo) > 1 else ''} to run: {', '.join(kinds)}."]
-    trained = _methods(todo, ("train",))
+    trained = _methods(todo - times.reused, ("train",))
     tested = [
         name
         for name in _methods(todo, ("adopt", "restore", "score", MEASURE))

@@ -31,6 +31,7 @@ from pipelines.runtime.dvc import (
     data_checks,
     readiness,
     remote,
+    report_state,
     sources,
     workspace_lock,
 )
@@ -131,6 +132,8 @@ def repro(
                 stack.enter_context(forked_workers())
             preload(STAGE_MODULES)
         loaded = _refresh(root, targets)
+        if not dry:
+            report_state.refresh(root)
         graph, todo, reported, has_remote, missing = _selected(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
@@ -147,8 +150,12 @@ def repro(
             return True
         everything = todo | ({REPORT} if reported else set())
         times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
-        print(*summary(graph, everything, times, jobs or 1), sep="\n", flush=True)
-        _say_retrained(root, todo)
+        reasons: list[str] = []
+        if loaded:
+            from pipelines.runtime.dvc import training_plan
+
+            reasons, times.reused = training_plan.explain(root, loaded, graph, todo)
+        print(*summary(graph, everything, times, jobs or 1), *reasons, sep="\n", flush=True)
         if dry:
             return True
         from pipelines.runtime.ray.cluster import preflight
@@ -188,6 +195,7 @@ def repro(
         with display(graph, everything, times, jobs) as shown:
             failed, skipped = _run(graph, todo, jobs, reproduce, shown)
             if reported:
+                report_state.invalidate(root)  # the other methods' results may be outdated now
                 failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
         for stage in sorted(failed):
             print(f"failed: {stage}")
@@ -219,16 +227,6 @@ def _record_sources(root: Path, loaded: params.Params, stages: Iterable[str]) ->
     for name in corpora:
         if not (root / loaded.corpora[name].source).is_dir():
             remote.recall_source(root, name, loaded.corpora[name].source)
-
-
-def _say_retrained(root: Path, todo: Iterable[str]) -> None:
-    names = sorted(keys(stage)[0] for stage in todo if stage.startswith(TRAIN))
-    if retrained := [name for name in names if (root / "data/trained" / name).is_dir()]:
-        print(
-            "Trained anew from the first step, if what they depend on has changed: "
-            f"{', '.join(retrained)}.",
-            flush=True,
-        )
 
 
 def _room(loaded: params.Params | None, todo: Collection[str]) -> int:

@@ -53,17 +53,25 @@ def record(root: Path, loaded: Params, corpora: Iterable[str]) -> None:
         VSRError: a file cannot be read.
     """
     locations.link_all(root, loaded)
+    for name, checksum in checksums(root, loaded, corpora).items():
+        write(root, name, content(checksum))
+
+
+def checksums(root: Path, loaded: Params, corpora: Iterable[str]) -> dict[str, str]:
+    """The checksum of each of the `corpora` whose footage is on this machine. Raises like `record`."""
     folders = local(root, loaded)
-    checksums: dict[Path, str] = {}  # corpora may share a folder
+    by_folder: dict[Path, str] = {}  # corpora may share a folder
+    found = {}
     for name in corpora:
         if name not in folders or not (folder := (root / folders[name]).resolve()).is_dir():
             continue
-        if folder not in checksums:
+        if folder not in by_folder:
             memory = (
                 experiments.original(root) / ".vsr" / "sources" / digests.of_text(ascii(folder))
             )
-            checksums[folder] = folder_hash(folder, memory, f"{STAGE} {name}")
-        write(root, name, content(checksums[folder]))
+            by_folder[folder] = folder_hash(folder, memory, f"{STAGE} {name}")
+        found[name] = by_folder[folder]
+    return found
 
 
 def write(root: Path, corpus: str, data: bytes) -> None:

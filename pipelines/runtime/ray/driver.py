@@ -84,6 +84,8 @@ class Driver:
             checks.join(checks.Session(self.session, self.repair))
         if not self.here:
             files.use_remote(_DriverFiles(self, Cache.of_this_node()))
+        elif self.session:  # a user's network may open files by relative paths
+            os.chdir(self.root)
         params.ROOT = self.root
         checkout.use_networks(files.local(self.root / checkout.NETWORKS))
         os.environ[VARIABLE] = os.pathsep.join(map(str, self.weights))

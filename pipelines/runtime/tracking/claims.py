@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from pipelines.report.analysis import claims
 from pipelines.runtime import tracking
@@ -16,11 +16,11 @@ _METRICS = ("published", "effect", "low", "high", "with", "without")
 _SHOWN = ("verdict", "metric", "seeds", "clips", "title")
 
 
-def log(found: Iterable[claims.Finding]) -> None:
+def log(found: Iterable[claims.Finding], outdated: Collection[str] = ()) -> None:
     """Log each finding that has a result, and save a view of the current ones.
 
     Logging the same finding again changes nothing. The runs of earlier results stay, with the tag
-    `vsr.current` set to false.
+    `vsr.current` set to false. So do those of the claims that name `outdated` results.
 
     Raises:
         VSRError: MLflow does not answer, or rejects a run.
@@ -45,11 +45,12 @@ def log(found: Iterable[claims.Finding]) -> None:
         run.metrics(0, {key: float(record[key]) for key in _METRICS if key in record})
         run.finish("FINISHED")
         current[finding.key] = run
-    if not current:
+    if not current and not outdated:
         return
     where = "tags.`vsr.current` = 'true'"
     for run, tags in tracking.find_runs(CLAIMS, where).items():
-        if current.get(tags["vsr.claim"], run) != run:
+        key = tags["vsr.claim"]
+        if current.get(key, None if key.partition("@")[0] in outdated else run) != run:
             run.tag({"vsr.current": "false"})
     tracking.save_view(
         CLAIMS,

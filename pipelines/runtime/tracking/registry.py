@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pipelines import metrics
 from pipelines.params import Params, Suite, workspace
-from pipelines.results import Cell
+from pipelines.results import Cell, current
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import experiments
 from pipelines.runtime.tracking import models
@@ -33,6 +33,8 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
     Raises:
         VSRError: MLflow does not answer, or rejects a model.
     """
+    outdated = {cell.method for cell in cells if cell.outdated}
+    cells = current(cells)
     networks = {cell.method: str(cell.run_key) for cell in cells}
     leaders: dict[str, str] = {}
     # The networks of DVC's temporary copy are not at the path that an alias would point to.
@@ -41,6 +43,9 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
             key: name for key, suite in params.suites.items() if (name := best(suite, cells))
         }
         _register_missing(networks, set(leaders.values()), params)
+        for key, suite in params.suites.items():
+            if key not in leaders and outdated.intersection(suite.methods):
+                models.delete_alias(tracking.uri(), MODEL, f"best-{key}")
     trainings: dict[str, tracking.Run] = {}
     model_ids: dict[str, str] = {}
     for run, tags in tracking.find_runs(METHODS).items():

@@ -8,12 +8,13 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from pipelines.params import Params, Suite
-from pipelines.results import Cell
+from pipelines.results import Cell, current
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import models, registry
 from pipelines.runtime.tracking.stage_runs import (
     EVALUATIONS,
     METHODS,
+    SUPERSEDED,
     cost_metrics,
     metric_name,
     suite_tag,
@@ -53,6 +54,7 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     for path in sorted(folder.iterdir()):
         run.artifact(path)
     model_ids = registry.update(cells, params)
+    cells = current(cells)
     for trained, tags in _runs_of(cells, METHODS, tracking.RUN_KEY):
         if (suites := suite_tag(params, tags["vsr.name"])) != tags.get("vsr.suite"):
             trained.tag({"vsr.suite": suites})
@@ -87,6 +89,8 @@ def _update_evaluations(
         if cell.timing
     }
     for run, tags in _runs_of(cells, EVALUATIONS, "vsr.network"):
+        if tags.get(SUPERSEDED) == "true":
+            continue
         key = tags["vsr.network"], tags["vsr.corpus"], tags["vsr.degradation"]
         network, corpus, degradation = key
         if network in model_ids and tags.get(models.ID) != model_ids[network]:

@@ -22,6 +22,9 @@ METHODS = "vsr/methods"
 EVALUATIONS = "vsr/evaluations"
 MEASUREMENTS = "vsr/measurements"
 
+SUPERSEDED = "vsr.superseded"
+"""The tag that is `true` for an evaluation whose result is outdated or replaced."""
+
 MAX_METRICS = 40
 """A run has fewer metrics than this; more make MLflow's tables and charts slow and unreadable."""
 

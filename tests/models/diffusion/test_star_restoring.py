@@ -363,7 +363,7 @@ def test_impossible_options(wrong: dict[str, Any]) -> None:
 
 
 def test_the_networks_that_get_prompts_are_those_that_take_them() -> None:
-    from stages.guide import takes_prompt
+    from pipelines.priors.guides import takes_prompt
 
     assert set(filter(takes_prompt, models.names())) == {"star"}
 

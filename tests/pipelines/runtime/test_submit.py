@@ -380,7 +380,7 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     following = project.start("vsr", "submit", "--jobs", "2", "degrade", **environment)
     assert following.stdout
     said = ""
-    while "started" not in said:
+    while "to run" not in said:
         said += following.stdout.readline()
     assert f"{name}: degrade of commit" in said and "(already submitted)" in said.splitlines()[0]
     rest, _ = following.communicate(timeout=600)

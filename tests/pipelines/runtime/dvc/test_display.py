@@ -115,9 +115,7 @@ def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(
     )
     lines = out.getvalue().splitlines()
     minutes = [line for line in lines if "; running: " in line]
-    assert (
-        len(minutes) == 120 and len(lines) == 120 + 3 + 3 + 3
-    )  # three stages start and end; three other lines
+    assert len(minutes) == 120 and len(lines) == 120 + 3 + 3  # three stages end; three other lines
     assert (
         minutes[29]
         == f"0 of 3 done, 2 waiting, more than 1 h 30 min left; running: {TRAIN} (step 150/600 loss 0.01234 psnr 26.861 2.1 steps/s 90:00 left)"
@@ -130,11 +128,9 @@ def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(
         f"[{TRAIN}] done in 2:00:00 (1 of 3): step 600/600 loss 0.01234 psnr 26.861 2.1 steps/s 0:00 left"
         in lines
     )
-    assert lines[-6:] == [
-        f"[{SCORE}] started",
+    assert lines[-4:] == [
         f"[{SCORE}] {LABEL}: skipped consistency, needs a recipe that keeps all frames",
         f"[{SCORE}] done in 0:25 (2 of 3): PSNR 28.56 dB, SSIM 0.8312 (y, 4 clips)",
-        "[report] started",
         "[report] error: the result in results/x is damaged.",
         "[report] failed in 0:00 (3 of 3)",
     ]

@@ -1,0 +1,263 @@
+"""A finished workspace is edited, damaged, debugged and merged. The tests build on each other."""
+
+import json
+import re
+import shutil
+import sqlite3
+import subprocess
+from contextlib import closing, contextmanager
+
+import cv2
+import pytest
+from skimage import data
+
+import vsr as api
+from pipelines.clips.store import Store
+from pipelines.runtime.dvc import freshness, lockfile
+from pipelines.runtime.dvc.cache import md5_of
+from tests.support import damage
+from tests.support.project import IDENTITY, workspace
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
+
+PARAMS = """version: 3
+corpora:
+  own: {kind: frames, source: ../clips, split: train, hold_out: {test: 1}, splits: {}}
+degradations: [bi_x4]
+experiments:
+  net: {method: tiny, profile: quick, corpus: own, degradation: bi_x4, prior: none, start: scratch}
+baselines:
+  bicubic: {method: bicubic, profile: published, prior: none}
+tests:
+  corpora:
+    own: {split: test, passes: {window: 7, overlap: 0}, protocols: [y], metrics: [psnr]}
+  degradations: [bi_x4]
+suites:
+  main: {title: Main, methods: [bicubic, net], corpora: [own], degradations: [bi_x4], metrics: [psnr]}
+"""
+RECIPES = """bicubic: {published: {}}
+tiny:
+  base:
+    training: {iterations: 2, batch: 2, crop: 8, clip_length: 1, rate: 1.0e-3, final_rate: 1.0e-6,
+      precision: float32, initial: default, ema: null, clip_gradients: 1, validate_every: 2, seed: 0,
+      losses: [{kind: charbonnier, weight: 1, reduction: mean}], mirror: false, recompute: false,
+      optimiser: {kind: adam, betas: [0.9, 0.99], decay: 0}}
+  quick: {training: {inherits: tiny.base}}
+"""
+NETWORK = """import os
+
+from torch import nn
+
+from vsr.models import Network, register
+
+
+@register("tiny")
+class Tiny(Network):
+    scale = 4
+    lookahead = 0
+
+    def __init__(self):
+        super().__init__()
+        with open("kernel.txt") as file:
+            self.layer = nn.Conv2d(3, 48, int(file.read()))
+
+    def forward(self, clip):
+        if self.layer.weight.grad is None and len(clip) == 2 and "STOP" in os.environ:
+            breakpoint()
+        if "FAIL" in os.environ:
+            raise ValueError("no luck")
+        return nn.functional.pixel_shuffle(self.layer(clip.flatten(0, 1)), 4).unflatten(0, clip.shape[:2])
+"""
+SHARD = "data/hr/own/clips-00000.arrow"
+
+
+def add_clip(root, name):
+    folder = root.parent / "clips" / name
+    folder.mkdir(parents=True)
+    for t in range(3):
+        cv2.imwrite(
+            str(folder / f"{t}.png"), data.coffee()[60 * "abcde".index(name) :][:48, t : t + 64]
+        )
+    return folder
+
+
+def edit(path, old, new):
+    text = path.read_text()
+    assert old in text
+    path.write_text(text.replace(old, new))
+
+
+@contextmanager
+def edited(path, old, new):
+    before = path.read_bytes()
+    edit(path, old, new)
+    try:
+        yield
+    finally:
+        path.write_bytes(before)
+
+
+def outdated(root):
+    return {cell.method: cell.outdated for cell in freshness.load_results(root) if cell.outdated}
+
+
+def in_suite(store):
+    """The names of the evaluations that MLflow shows in the suite's view."""
+    query = """SELECT runs.name FROM runs JOIN tags USING (run_uuid) JOIN experiments USING (experiment_id)
+        WHERE key = 'vsr.suite' AND value = '|main|' AND experiments.name = 'vsr/evaluations'"""
+    with closing(sqlite3.connect(store)) as database:
+        return sorted(name.split()[0] for (name,) in database.execute(query))
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory):
+    files = {"params.yaml": PARAMS, "recipes/methods.yaml": RECIPES, "networks/tiny.py": NETWORK}
+    project = workspace(tmp_path_factory.mktemp("edits") / "ws", files | {"kernel.txt": "1"})
+    for name in "bcd":
+        add_clip(project.root, name)
+    project.run("vsr", "repro", "bicubic", "score@net-own-bi_x4")
+    return project
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "methods", "reason"),
+    [
+        ("networks/tiny.py", "import os", "import os  # a comment", [], ""),
+        ("recipes/methods.yaml", "validate_every: 2", "validate_every: 1", [], ""),
+        (
+            "params.yaml",
+            "\ncorpora:",
+            "\ncorpora:\n  more: {kind: frames, source: x, split: test}",
+            [],
+            "",
+        ),
+        ("networks/tiny.py", "lookahead = 0", "lookahead = 1", ["net"], "networks/tiny.py"),
+        ("recipes/methods.yaml", "iterations: 2", "iterations: 9", ["net"], r"iterations\D+2\D+9"),
+        ("params.yaml", "start: scratch", "start: scratch, seed: 1", ["net"], "seed"),
+        ("params.yaml", "window: 7", "window: 2", ["bicubic", "net"], r"window\D+7\D+2"),
+        ("results/net/own/bi_x4/metrics.json", '"psnr": ', '"psnr": 1', ["net"], "dvc.lock"),
+    ],
+)
+def test_an_edit_outdates_the_results_that_it_can_change(project, file, old, new, methods, reason):
+    with edited(project.root / file, old, new):
+        found = outdated(project.root)
+    assert list(found) == methods
+    assert all(re.search(reason, text) for text in found.values()), found
+
+
+def test_results_are_judged_without_frames_cache_or_footage(project, tmp_path):
+    root = shutil.copytree(
+        project.root, tmp_path / "ws", ignore=shutil.ignore_patterns("data", "cache")
+    )
+    assert not outdated(root)
+    edit(root / "networks/tiny.py", "lookahead = 0", "lookahead = 1")
+    assert list(outdated(root)) == ["net"]
+
+
+def test_an_outdated_result_is_shown_and_never_ranked(project):
+    root = project.root
+    with edited(root / "recipes/methods.yaml", "iterations: 2", "iterations: 9"):
+        assert re.search(r"retrained: net .*iterations", project.run("vsr", "repro", "--dry"))
+        assert "`vsr repro net`" in project.run("vsr", "repro", "bicubic")
+        assert api.results(root).dropna(subset="outdated").method.tolist() == ["net"]
+    for file in "index.html", "report.md", "outdated.csv", "latex/main.tex":
+        assert "vsr repro net" in (root / "report" / file).read_text()
+    assert [row["method"] for row in json.loads((root / "report/dvc/scores.json").read_text())] == [
+        "bicubic"
+    ]
+    assert in_suite(root / "mlflow.db") == ["bicubic"]
+    project.run("dvc", "repro", "--single-item", "report")
+    assert not (root / "report/outdated.csv").exists()
+    assert in_suite(root / "mlflow.db") == ["bicubic", "net"]
+
+
+def test_a_new_mlflow_store_gets_the_evaluations(project, empty, tmp_path):
+    store = shutil.copy(empty, tmp_path / "team.db")
+    project.run("dvc", "repro", "-s", "report", MLFLOW_TRACKING_URI=f"sqlite:///{store}")
+    assert in_suite(store) == ["bicubic", "net"]
+
+
+def test_damaged_inputs_are_repaired_before_they_change_a_result(project):
+    before, files = project.locked(), [SHARD, "data/trained/net/model.safetensors"]
+    for file in files:
+        damage.zero(project.root / file)
+    said = project.run("dvc", "repro", "-sf", "restore@net-own-bi_x4", "score@net-own-bi_x4")
+    assert all(f"{file} was damaged" in said for file in files), said
+    assert project.locked() == before
+
+
+def test_a_file_without_a_whole_copy_is_named_and_made_again(project):
+    md5 = md5_of(project.root / SHARD)
+    for file in SHARD, f".dvc/cache/files/md5/{md5[:2]}/{md5[2:]}":
+        damage.zero(project.root / file)
+    said = project.run("vsr", "doctor", "--verify", status=1)
+    assert SHARD in said
+    project.run(*re.search(r"`(vsr repro .*)`", said)[1].split())
+    assert md5_of(project.root / SHARD) == md5
+
+
+def test_an_error_names_the_log_with_its_traceback(project):
+    said = project.run("dvc", "repro", "-sf", "restore@net-own-bi_x4", status=255, FAIL="1")
+    assert "no luck" in said and "Traceback" not in said
+    log = (project.root / re.search(r"Log: (\S+)", said)[1]).read_text()
+    assert re.search(r'tiny.py", line \d+, in forward', log)
+
+
+def test_a_new_name_and_test_clip_train_nothing_and_restore_one_clip(project):
+    root = project.root
+    project.run("git", "add", "--all")
+    project.run("git", *IDENTITY, "commit", "--message", "first")
+    edit(root / "params.yaml", "net", "final")
+    assert re.search(r"reused: final .*\bnet\b", project.run("vsr", "repro", "--dry"))
+    add_clip(root, "e")
+    assert "../clips" in outdated(root)["bicubic"]
+    edit(root / "params.yaml", "splits: {}", "splits: {e: test}")
+    said = project.run("dvc", "repro", "restore@final-own-bi_x4")
+    assert "step 2/2" not in said
+    assert re.findall(r"reused (\d of \d) clips", said) == ["3 of 4", "1 of 2"]
+    before = project.locked()
+    assert "reused" not in project.run(
+        "dvc", "repro", "-sf", "degrade@own-bi_x4", "restore@final-own-bi_x4"
+    )
+    assert project.locked() == before
+
+
+def test_a_training_stops_at_a_breakpoint_and_ends_with_the_reused_bytes(project):
+    before = project.locked()
+    done = subprocess.run(
+        ["vsr", "debug", "train@final"],
+        input="p clip.shape\nwhere\ncontinue\n" * 9,
+        cwd=project.root,
+        env=project.environment | {"STOP": "1"},
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == 0, done
+    assert "torch.Size([2, 1, 3, 8, 8])" in done.stdout
+    assert "training/loop.py" in done.stdout
+    assert project.locked() == before
+
+
+def test_a_merge_keeps_the_stages_of_both_branches(project):
+    def commit():
+        project.run("git", "add", "--all")
+        project.run("git", *IDENTITY, "commit", "--message", "work")
+        return lockfile.read(project.root)
+
+    theirs = commit()
+    project.run("git", "checkout", "-b", "other", "HEAD~")
+    entries = lockfile.read(project.root)
+    lockfile.write(project.root, entries | {"train@twin": entries["train@net"]})
+    ours = commit()
+    assert "dvc.lock" in project.run("git", *IDENTITY, "merge", "-", status=1)
+    assert "up to date" in project.run("vsr", "repro", "train@final")
+    assert lockfile.read(project.root) == ours | theirs
+
+
+def test_a_new_training_clip_moves_no_split_and_trains_again(project):
+    add_clip(project.root, "a")
+    shutil.rmtree(project.root.parent / "clips/d")  # a first ingest would hold out b
+    shutil.rmtree(project.root / "splits")  # as in a workspace of 0.7
+    assert "step 2/2" in project.run("dvc", "repro", "train@final", VSR_IN_PROCESS="1")
+    assert Store(project.root / "data/hr/own").names("test") == ["c", "e"]
+    assert json.loads((project.root / "splits/own.json").read_text())["clips"] == {"c": "test"}

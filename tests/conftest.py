@@ -55,6 +55,7 @@ for number, handler in (
 
 LONGEST = (
     "test_repro.py",
+    "test_edits.py",
     "test_tune.py",
     "test_submit.py",
     "test_diffusion_repro.py",

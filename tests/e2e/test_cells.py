@@ -34,7 +34,7 @@ suites:
 
 
 def at(root):
-    project = Project(root)
+    project = Project(root).share_forks()
     project.environment["PYTHONPATH"] = str(ROOT)
     return project
 

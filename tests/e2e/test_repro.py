@@ -42,7 +42,7 @@ ALONE = {"RAY_ADDRESS": "", "VSR_WORKERS": "1"}
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
-    project = clone(tmp_path_factory.mktemp("clone"), tiny)
+    project = clone(tmp_path_factory.mktemp("clone"), tiny).share_forks()
     project.environment["VSR_TRAIN_CPUS"] = (
         "1"  # as beside another stage; the order of summation depends on it
     )

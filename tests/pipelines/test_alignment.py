@@ -26,7 +26,7 @@ from pipelines.params.alignment import Aligned
 from pipelines.support import digests
 from pipelines.support.errors import VSRError
 from tests.pipelines.test_external import workspace
-from tests.support import forking, stand_in
+from tests.support import stand_in
 from tests.support.front_door import film, nonsense, put, run_ffmpeg, stored
 
 
@@ -356,7 +356,7 @@ def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
         externals,
         ["bi_x4"],
     )
-    project.environment |= forking.variables()
+    project.share_forks()
     project.run("vsr", "repro", "degrade@vid4-bi_x4")
     project.run("vsr", "export", "data/lr/vid4/bi_x4", "../lr", "--lossless")
     flash = [sys.executable, "infer_flashvsr_full.py", tmp_path / "lr/walk.mkv"]

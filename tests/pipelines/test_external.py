@@ -25,7 +25,6 @@ from pipelines.external.command import Tool
 from pipelines.support import digests
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
-from tests.support import forking
 from tests.support.front_door import error, film, moving, put, resized, stored
 from tests.support.project import Project, recall_analyses
 
@@ -248,7 +247,7 @@ def test_pairs_results_and_a_command_in_one_table(tmp_path):
     }
     corpora = {"mine": {"kind": "pairs", "source": "mine", "hr": "GT", "lr": "LQ"}}
     project = workspace(tmp_path, corpora, externals, ["bi_x4", "given"])
-    project.environment |= forking.variables()
+    project.share_forks()
     assert "theirs" in project.run("vsr", "repro", "-j", "2").partition("Which method is best")[2]
     cells = {(cell.method, cell.degradation): cell for cell in results.load(tmp_path / "results")}
     assert cells["bicubic", "given"].lead == cells["bicubic", "bi_x4"].lead

@@ -107,6 +107,14 @@ class Project:
         }
         self.environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         self.environment |= {"PYTHONPATH": str(root), "VSR_OFFLINE": "1"}
+        self.environment["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = "0.5"  # as in conftest.py
+
+    def share_forks(self) -> Project:
+        """Start stages from the tests' one fork server, which saves each command its imports."""
+        for address in forking.variables().values():
+            path = f"{Path(address).parent}{os.pathsep}{self.environment['PATH']}"
+            self.environment |= {ADDRESS: address, "PATH": path}
+        return self
 
     def change(self, edit: Callable[[dict[str, Any]], None]) -> None:
         """Change params.yaml and the files beside it, see `choices`."""
@@ -168,10 +176,7 @@ def workspace(root: Path, files: dict[str, str]) -> Project:
     recall_analyses(root)
     for name, text in files.items():
         (root / name).write_text(text)
-    for address in forking.variables().values():
-        path = f"{Path(address).parent}{os.pathsep}{project.environment['PATH']}"
-        project.environment |= {ADDRESS: address, "PATH": path}
-    return project
+    return project.share_forks()
 
 
 def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
@@ -198,7 +203,7 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
             shutil.copytree(
                 compiled,
                 root / compiled.relative_to(ROOT),
-                ignore=lambda _, names: [n for n in names if n[-4:] != ".pyc"],
+                ignore=lambda _, names: [n for n in names if n[-4:] not in (".pyc", ".bin")],
             )
     recall_analyses(root)
     project = Project(root)

@@ -11,6 +11,7 @@ import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 import filelock
@@ -176,9 +177,8 @@ def _digest_of(training: params.Training) -> str:
 
 
 def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
-    own = root / checkout.NETWORKS
     return {
-        file.relative_to(root if file.is_relative_to(own) else checkout.CODE).as_posix(): digest
+        _relative(file, root): digest
         for module, file in files.items()
         if (
             digest := imports.analyse(module, file).digest
@@ -188,6 +188,13 @@ def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
     }
 
 
+@cache
+def _relative(file: Path, root: Path) -> str:
+    is_own = file.is_relative_to(root / checkout.NETWORKS)
+    return file.relative_to(root if is_own else checkout.CODE).as_posix()
+
+
+@imports.snapshot()
 def edited(paths: Iterable[Path], root: Path) -> list[str]:
     """List the source files that were edited after the fingerprints at `paths` were written.
 
@@ -229,6 +236,7 @@ def _cached(path: Path, root: Path) -> dict[str, str]:
     return _checked[root / path][1] | inherited
 
 
+@imports.snapshot()
 def write(root: Path) -> list[Path]:
     """Update the fingerprints of a workspace, and remove those that are no longer needed.
 

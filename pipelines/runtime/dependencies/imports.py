@@ -9,9 +9,12 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Collection, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from functools import cache
 from pathlib import Path
+from typing import Any, TypeVar, cast
 
 from pipelines.compat import moved
 from pipelines.runtime.dependencies import syntax
@@ -25,6 +28,28 @@ _ANALYSIS = Path(syntax.__file__).read_bytes()
 _analysed: dict[str, Syntax] = {}
 """Cached analyses. The key hashes `syntax.py`, the module's name and its code, so none is stale."""
 _used: set[str] = set()
+_snapshot: ContextVar[dict[tuple[object, ...], Any] | None] = ContextVar("snapshot", default=None)
+
+T = TypeVar("T")
+
+
+@contextmanager
+def snapshot() -> Iterator[None]:
+    """Look for each module and read its file only once during the block."""
+    token = _snapshot.set({})
+    try:
+        yield
+    finally:
+        _snapshot.reset(token)
+
+
+def _once(function: Callable[..., T], *arguments: object) -> T:
+    if (known := _snapshot.get()) is None:
+        return function(*arguments)
+    key = function, *arguments
+    if key not in known:
+        known[key] = function(*arguments)
+    return cast(T, known[key])
 
 
 def follow(
@@ -55,8 +80,8 @@ def follow(
     seen: set[str] = set()
     queue = [f"{module}.{ALL}"]
     while queue:
-        for name in with_packages(moved.current(queue.pop())):
-            if name in seen or name.partition(".")[0] not in PACKAGES or name == "models.parts":
+        for name in _own_names(queue.pop()):
+            if name in seen:
                 continue
             seen.add(name)
             package, _, last = name.rpartition(".")
@@ -65,7 +90,7 @@ def follow(
                 for alias, source in exports.get(package, {}).items()
                 if last in (alias, ALL)
             )
-            if (file := file_of(name, root, own)) and not within(name, excluded):
+            if (file := _once(file_of, name, root, own)) and not within(name, excluded):
                 files[name] = file
                 code = analyse(name, file)
                 if code.exports is None:
@@ -73,6 +98,13 @@ def follow(
                 else:
                     exports[name] = code.exports
     return dict(sorted(files.items()))
+
+
+@cache
+def _own_names(name: str) -> list[str]:
+    """Today's form of a dotted name, after its parent packages; empty outside this project."""
+    names = with_packages(moved.current(name)) if name.partition(".")[0] in PACKAGES else ()
+    return [each for each in names if each != "models.parts"]
 
 
 def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
@@ -119,6 +151,10 @@ def analyse(module: str, file: Path) -> Syntax:
     Raises:
         VSRError: the file is not valid Python.
     """
+    return _once(_analyse, module, file)
+
+
+def _analyse(module: str, file: Path) -> Syntax:
     code = file.read_bytes()
     key = hashlib.sha256(
         b"\0".join((_ANALYSIS, module.encode(), file.name.encode(), code))

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 
 import ray
-import ray.train.torch
 
 from pipelines.params import Schedule
 from pipelines.runtime.ray import gpus

@@ -83,7 +83,7 @@ def test_a_trial_reaches_the_report_forecasts_and_leaves_nothing(tmp_path):
         }
         tree["methods"]["basicvsr"]["small"]["training"]["iterations"] = 100_000
 
-    project = clone(tmp_path, large)
+    project = clone(tmp_path, large).share_forks()
     said = project.run("vsr", "repro", "--trial")
     print(said)
     assert "[report] done" in said and "step 12/12" in said and "Report:" not in said

@@ -33,7 +33,7 @@ UNPATCHED = (sys.executable, "-c", "import sys, dvc.cli; sys.exit(dvc.cli.main()
 
 
 def project_at(root):
-    project = Project(root)
+    project = Project(root).share_forks()
     project.environment |= IDENTITY | {"PYTHONPATH": str(ROOT), "VSR_TRAIN_CPUS": "1"}
     return project
 

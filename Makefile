@@ -1,16 +1,16 @@
 # make demo      the embedded corpus, degraded, restored, compared: the seven systems, and two short trainings
 # make benchmark the seven systems and pretrained networks on Vid4, in a workspace of its own
-# make test      style, types and the quick tests, in five minutes
+# make test      style, types and the quick tests
 # make test-slow the other tests, and a job on a local cluster
 # make test-cluster a job on separate hosts, as root; FORM=long adds real footage and outages
 # make test-papers the studies of paper size as trials, on miniatures of their data; it takes hours
 # make test-long the long forms of tests
-# make chaos     a small run repeated under random kills, for half an hour or fifty of them
+# make chaos     a small run repeated under random kills, and then under damaged files and S3 responses
 # make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
 # make ui        MLflow on http://127.0.0.1:5000
-.PHONY: setup benchmark demo demo-all test types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
+.PHONY: setup benchmark demo demo-all test lint types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -64,10 +64,13 @@ demo-all: $(READY)
 	@echo "These paths are in $(ALL); for MLflow, run vsr ui there."
 
 test: $(READY)
+	$(MAKE) --no-print-directory --jobs 2 lint tests
+
+lint: $(READY)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/lint-imports --no-cache --no-logo
-	$(MAKE) --no-print-directory --jobs 2 types tests
+	$(MAKE) --no-print-directory types
 
 types:
 	$(BIN)/mypy
@@ -75,7 +78,7 @@ types:
 # One thread each, as several tests run at a time.
 PYTEST = OMP_NUM_THREADS=1 $(BIN)/pytest --dist loadfile --no-loadscope-reorder
 MEMORY := tests/pipelines/runtime/ray/test_memory.py
-tests:
+tests: $(READY)
 	$(PYTEST) -m 'not long and not slow' --numprocesses 2 --ignore $(MEMORY)
 
 # The tests of memory run alone, as they fill what the others would need.
@@ -97,6 +100,7 @@ test-long: $(READY)
 
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30
+	$(BIN)/python -m tests.support.byte_chaos --faults 100
 
 docs: $(READY)
 	$(BIN)/python -m docs.site.references

@@ -25,7 +25,7 @@ def degrade(arguments: Namespace) -> None:
     hr = Store(data("hr", corpus))
     jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.names(arguments.split)}
     out = data("lr", corpus, degradation)
-    with placement.placed(placement.PIXEL * placement.pixels(hr, jobs)) as place:
+    with placement.choose_placement(placement.PIXEL * placement.pixels(hr, jobs)) as place:
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"
         store_builder.build(

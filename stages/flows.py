@@ -38,7 +38,7 @@ def estimate(arguments: Namespace) -> None:
         None if network else placement.PIXEL * placement.pixels(frames, jobs) * model.enlarge**2
     )
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:
-        with placement.placed(seconds, stage.work, network) as place:
+        with placement.choose_placement(seconds, stage.work, network) as place:
             factory = partial(flows.Flows, model, place.device)
             outputs: dict[str, store_builder.Output] = {"flows": (out, None)}
             store_builder.build(

@@ -35,7 +35,7 @@ def run(arguments: Namespace) -> None:
     clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:
-        with placement.placed(placement.reading(lengths(clips))) as place:
+        with placement.choose_placement(placement.reading(lengths(clips))) as place:
             store_builder.build(
                 jobs,
                 IngestGiven,

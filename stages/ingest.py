@@ -58,7 +58,7 @@ def ingest(arguments: Namespace) -> None:
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
     }
     scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
-    with placement.placed(placement.reading(lengths(hr_clips))) as place:
+    with placement.choose_placement(placement.reading(lengths(hr_clips))) as place:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}
             label = f"ingest {name}{suffix}"

@@ -32,7 +32,7 @@ def run(arguments: Namespace) -> None:
     lr = Store(data(frames))
     prior = prior_store(loaded.experiments[entry.start].prior, frames)
     store = stage.work / "store"
-    with placement.placed(None, stage.work, network=True) as place:
+    with placement.choose_placement(None, stage.work, network=True) as place:
         store_builder.build(
             {clip.name: clip.name for clip in lr.split("train")},
             partial(Sampler, start / saved_network.WEIGHTS, lr.path, prior, place.device),

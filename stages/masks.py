@@ -31,7 +31,7 @@ def segment(arguments: Namespace) -> None:
     network = isinstance(model, params.Sam)
     seconds = None if network else placement.PIXEL * placement.pixels(frames, jobs)
     with tracked(stage, "masks", entry, provenance, loaded.corpora) as run:
-        with placement.placed(seconds, stage.work, network) as place:
+        with placement.choose_placement(seconds, stage.work, network) as place:
             factory = partial(masks.Masks, model, place.device)
             store_builder.build(
                 jobs,

@@ -130,7 +130,7 @@ def restore_clips(
         _announce(about.method, passes, lr, new)
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
     network = saved_network.has_weights(checkpoint.parent)
-    with placement.placed(
+    with placement.choose_placement(
         _seconds(record, checkpoint, placement.pixels(lr, new)), work if new else None, network
     ) as place:
         about = about.model_copy(update={"device": devices_used.of(work)})

@@ -83,7 +83,7 @@ def run(arguments: Namespace) -> None:
         "frozen": frozen,
         "notes": notes,
         "params": saved_network.flat(
-            {**choices, **described(profile), "training": training.model_dump()}
+            {**choices, **profile_settings(profile), "training": training.model_dump()}
         ),
     }
 
@@ -148,7 +148,11 @@ def _adopt_start(
         "params": {
             **inherited,
             **saved_network.flat(
-                {"start": experiment.start, "profile": experiment.profile, **described(profile)}
+                {
+                    "start": experiment.start,
+                    "profile": experiment.profile,
+                    **profile_settings(profile),
+                }
             ),
         },
     }
@@ -157,7 +161,7 @@ def _adopt_start(
     end(stage)
 
 
-def described(profile: Profile) -> dict[str, object]:
+def profile_settings(profile: Profile) -> dict[str, object]:
     """Return a profile's settings for the network's record, omitting those that are null."""
     return {key: value for key, value in profile.model_dump().items() if value is not None}
 

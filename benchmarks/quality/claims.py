@@ -24,6 +24,7 @@ from pipelines.params.inheritance import DEFAULTS
 from pipelines.report.analysis import claims, overview, tables
 from pipelines.report.render import forest
 from pipelines.report.render.claims import markdown
+from pipelines.runtime.dvc import freshness
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
@@ -67,7 +68,7 @@ def keep(workspace: Path) -> Path:
     ):
         raise VSRError(f"{workspace} differs from the study {names[0]}: undo the edits.")
     loaded = loaded.model_copy(update={"claims": study.claims})  # they change no score
-    cells = results.load(workspace / "results")
+    cells = results.current(freshness.load_results(workspace))
     for finding in claims.findings(loaded, cells):
         if finding.why:
             raise VSRError(f"{workspace}: {finding.why}: run `dvc repro` there.")

@@ -41,7 +41,7 @@ class Place:
 
 
 @contextmanager
-def placed(
+def choose_placement(
     seconds: float | None, work: Path | None = None, network: bool = False
 ) -> Iterator[Place]:
     """Choose where a stage's workers run, and stay connected to Ray in the block if they use it.

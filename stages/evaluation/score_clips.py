@@ -154,7 +154,7 @@ def _score(
         seconds = (
             None if network else placement.PIXEL * placement.pixels(restored, todo) * len(measured)
         )
-        with placement.placed(seconds, stage.work, network) as place:
+        with placement.choose_placement(seconds, stage.work, network) as place:
             factory = partial(worker, place.device, pictured(clips))
             try:
                 if place.here:

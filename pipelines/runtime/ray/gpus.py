@@ -78,7 +78,7 @@ def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
 
 def _wait(count: int, seconds: int, say: Callable[[str], None]) -> None:
     began, reminder = time.monotonic(), 0.0
-    with asking(count):
+    with reserve_gpus(count):
         while (joined := present()) < count and (waited := time.monotonic() - began) < seconds:
             if waited >= reminder:
                 say(
@@ -96,7 +96,7 @@ def _wait(count: int, seconds: int, say: Callable[[str], None]) -> None:
 
 
 @contextmanager
-def asking(count: int) -> Iterator[Callable[[], int]]:
+def reserve_gpus(count: int) -> Iterator[Callable[[], int]]:
     """Reserve `count` GPUs during the block, which makes an autoscaler add the missing nodes.
 
     Yields a function that counts the GPUs reserved so far. Each GPU has its own reservation, since

@@ -48,7 +48,7 @@ from pipelines.runtime.ray.failures import (
 )
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.ray.sizing import Workers, workers_for
-from pipelines.runtime.ray.training_log import DriverTracker, append_line, following
+from pipelines.runtime.ray.training_log import DriverTracker, append_line, tail_log
 from pipelines.runtime.resources import cores
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
@@ -163,7 +163,7 @@ def run(
         "ledger": ledger.own_file(),
         "checkpoint": checkpoint,
     }
-    with following(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
+    with tail_log(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
         if here:
             _train(config, 0, 1, "cuda" if workers.gpu else "cpu")
         else:
@@ -329,7 +329,9 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
     if state is not None and rank == 0:
         say(f"resuming at step {state['step']}/{schedule.iterations}")
     # Reserved here, because the driver's reservations could take the GPUs meant for these workers.
-    with gpus.asking(workers.count - world if config["grows"] and rank == 0 else 0) as reserved:
+    with gpus.reserve_gpus(
+        workers.count - world if config["grows"] and rank == 0 else 0
+    ) as reserved:
         fit(
             config["build"](),
             schedule,

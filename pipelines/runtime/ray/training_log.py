@@ -44,7 +44,7 @@ def append_line(path: Path, line: str) -> None:
 
 
 @contextmanager
-def following(path: Path, say: Callable[[str], None]) -> Iterator[None]:
+def tail_log(path: Path, say: Callable[[str], None]) -> Iterator[None]:
     """Pass the lines that are appended to a file during the block to `say`."""
     path.touch()
     with path.open() as file:

@@ -47,6 +47,8 @@ def defined_stage(name: str, root: Path) -> PipelineStage:
             return repo.stage.load_one(str(root / "dvc.yaml"), name)
     from dvc.dvcfile import ProjectFile
 
-    pipeline = ProjectFile(Repo(str(root)), str(root / "dvc.yaml"))
+    from pipelines.runtime.dvc.integrity import repository
+
+    pipeline = ProjectFile(repository(root), str(root / "dvc.yaml"))
     pipeline.lockfile_contents = {}
     return pipeline.stages[name]

@@ -390,7 +390,7 @@ def odd(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     server.server_close()
 
 
-def test_what_is_no_s3_is_told_from_it(odd: None) -> None:
+def test_non_s3_endpoint_is_reported(odd: None) -> None:
     fault("s3://page/clips", "s3://page/clips")
 
 

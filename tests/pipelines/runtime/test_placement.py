@@ -48,7 +48,7 @@ def test_only_small_work_for_the_cpu_of_this_machine_stays_here(
     monkeypatch.setattr(torch.cuda, "is_available", lambda: gpu)
     monkeypatch.setattr(cluster, "connect", lambda: nullcontext(connections.append(1)))
     monkeypatch.setattr(cluster, "gpu_share", lambda: float(gpu))
-    with placement.placed(seconds, tmp_path, network) as place:
+    with placement.choose_placement(seconds, tmp_path, network) as place:
         assert place.here == here == (not connections)
         assert (
             place.device
@@ -62,7 +62,7 @@ def test_a_wrong_setting_is_named(monkeypatch, variable):
     monkeypatch.setenv(variable, "few")
     with (
         pytest.raises(VSRError, match=f"{variable} is 'few': set it to a whole number"),
-        placement.placed(0),
+        placement.choose_placement(0),
     ):
         pass
 

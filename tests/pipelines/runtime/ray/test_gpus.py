@@ -117,7 +117,7 @@ def test_a_cluster_whose_gpu_comes_late(
     workers = trainer.Workers.from_environment(4, said.append)
     assert said[-1] == "the cluster has 1 of the 2 GPUs that are wanted: continuing with 1"
     assert (workers.count, workers.remaining(4).count) == (2, 1)
-    with gpus.asking(2) as reserved:
+    with gpus.reserve_gpus(2) as reserved:
         while not reserved():
             time.sleep(0.1)
         assert reserved() == 1 and len(groups("PENDING")) == 1
@@ -125,7 +125,7 @@ def test_a_cluster_whose_gpu_comes_late(
     monkeypatch.delenv("VSR_GPUS")
     monkeypatch.setattr(cluster, "connect", contextlib.nullcontext)
     for metric, wanted in ("ssim", ("cpu", 0)), ("lpips_alex", ("cuda", 1)):
-        with placement.placed(None, tmp_path, runs_network(["psnr", metric])) as place:
+        with placement.choose_placement(None, tmp_path, runs_network(["psnr", metric])) as place:
             assert (place.device, place.gpus) == wanted
     assert [pool.pool_size(1000, share) for share in (0, 1)] == [65, 1]
     assert devices_used.of(tmp_path) == "cpu+cuda"

@@ -56,6 +56,7 @@ for number, handler in (
 LONGEST = (
     "test_repro.py",
     "test_edits.py",
+    "test_cells.py",
     "test_tune.py",
     "test_submit.py",
     "test_diffusion_repro.py",

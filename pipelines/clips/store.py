@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import math
+import platform
 from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from pathlib import Path
@@ -79,12 +80,13 @@ class Store:
 
     def __init__(self, path: Path | str) -> None:
         self.path = Path(path)
-        if not files.local(self.path / MANIFEST).is_file():
+        manifest = files.local(self.path / MANIFEST)
+        if not manifest.is_file():
             raise VSRError(
                 f"{self.path} is not a clip store (no {MANIFEST}): "
                 f"run its stage, or `dvc pull {self.path}`."
             )
-        table = _open(self.path / MANIFEST, _read_manifest)
+        table = _open(self.path / MANIFEST, _read_manifest, manifest)
         metadata = table.schema.metadata or {}
         check_version("clip store", self.path, json.loads(metadata.get(b"version", b"1")), VERSION)
         self._rows = _Rows(table)
@@ -286,12 +288,19 @@ def _map_shard(path: Path) -> tuple[pa.ipc.RecordBatchFileReader, int]:
     return pa.ipc.open_file(pa.memory_map(str(path)), options=READ_OPTIONS), inode
 
 
-def _open(path: Path, read: Callable[[Path], T], repair: bool = True) -> T:
+def _open(
+    path: Path, read: Callable[[Path], T], local: Path | None = None, repair: bool = True
+) -> T:
     """Read a file of a store, once more if it is damaged and can be repaired."""
-    local = files.local(path)
+    local = local or files.local(path)
     try:
         return read(local)
     except (pa.ArrowException, OSError) as error:
         if repair and checks.repair(path):
             return _open(path, read, repair=False)
+        if local != path:
+            raise VSRError(
+                f"the copy of {path} on {platform.node()} cannot be read ({error}): "
+                f"remove {local.parent} there and run the command again."
+            ) from error
         raise VSRError(f"{path} cannot be read ({error}): {checks.REMEDY}") from error

@@ -252,7 +252,11 @@ class _Importer:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[module.__name__] = importlib.import_module(_target(module.__name__))
+        target = sys.modules[module.__name__] = importlib.import_module(_target(module.__name__))
+        # Importing a submodule by its former name would replace a function that is named like it.
+        for name in list(vars(target)):
+            if submodule := sys.modules.get(f"{target.__name__}.{name}"):
+                sys.modules.setdefault(f"{module.__name__}.{name}", submodule)
 
 
 def install() -> None:

@@ -14,7 +14,7 @@ from pipelines import results
 from pipelines.clips.store import Store
 from tests.support.project import IDENTITY, ROOT, Project, recall_analyses
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.timeout(1200)  # not `slow`: this is the one pipeline that `make test` runs
 
 PARAMS = """version: 3
 corpora:

@@ -22,7 +22,8 @@ from tests.support import choices
 from tests.support.project import IDENTITY, Project, clone, one_cluster, stage_process, wait_for
 from tests.support.tiny_workspace import tiny
 
-pytestmark = pytest.mark.timeout(1200)  # the first test waits for the whole graph
+# The first test waits for the whole graph.
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
 DEGRADE, TRAIN, SCORE = (
     "degrade@parallax-bi_x4",
@@ -102,7 +103,6 @@ def test_networks_record_their_start_and_prior(project: Project) -> None:
     assert not any("begins with" in note for note in free["notes"])
 
 
-@pytest.mark.slow
 def test_a_second_run_does_nothing(project: Project) -> None:
     before = (project.root / "dvc.lock").read_bytes()
     assert "up to date" in project.run("dvc", "repro")
@@ -162,7 +162,6 @@ def rerun(project: Project, stage: str) -> str:
     return output
 
 
-@pytest.mark.slow
 def test_edits_during_a_degradation_are_refused(project: Project) -> None:
     undo: list[Callable[[], None]] = []
     root, out = project.root, project.root / "data/lr/parallax/bi_x4"
@@ -270,7 +269,6 @@ def test_edits_during_a_scoring_side_by_side_with_others_are_refused(project: Pr
     project.run("dvc", "repro", "--single-item", SCORE)
 
 
-@pytest.mark.slow
 def test_stale_is_what_an_edit_can_change(project: Project) -> None:
     def stale() -> set[str]:
         project.run("vsr", "sources")
@@ -395,7 +393,6 @@ def test_data_bytes_do_not_depend_on_the_workers(project: Project) -> None:
     assert {name: project.locked()[name] for name in data} == before
 
 
-@pytest.mark.slow
 def test_a_new_degradation_line_runs_only_its_stages(project: Project) -> None:
     project.change(
         lambda params: params["degradations"].append("realworld_x4")
@@ -497,7 +494,6 @@ def longer(params: dict[str, Any]) -> None:
     params["experiments"]["longer"] = {**params["experiments"]["seem"], "profile": "longer"}
 
 
-@pytest.mark.slow
 def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> None:
     name = "train@longer"
     project.change(longer)
@@ -528,12 +524,11 @@ def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> N
         )
     )
     assert (
-        "kept the trained network" in project.run("dvc", "repro", "--single-item", name)
+        "reused" in project.run("dvc", "repro", "--single-item", name)
         and project.locked()[name] == before
     )
 
 
-@pytest.mark.slow
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("edit", "sentence"),
@@ -570,7 +565,6 @@ def test_bad_params_end_the_stage_with_one_sentence(
         choices.put(project.root, before)
 
 
-@pytest.mark.slow
 def test_experiments_are_checked_before_any_stage_runs(project: Project) -> None:
     before = choices.shipped(project.root)
     project.change(lambda params: params["experiments"]["seem"].update(prior="none"))
@@ -584,7 +578,6 @@ def test_experiments_are_checked_before_any_stage_runs(project: Project) -> None
         choices.put(project.root, before)
 
 
-@pytest.mark.slow
 def test_an_unreachable_mlflow_is_told_before_the_training(project: Project) -> None:
     name = "train@seem"
     command = ("dvc", "repro", "--force", "--single-item", name)

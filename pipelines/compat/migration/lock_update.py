@@ -9,7 +9,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -93,7 +93,8 @@ def relock(
             name for name in needed - {fingerprints.STAGE, *checksums} if stages[name].changed()
         }
         for name in (stage.name for stage in trainings if stage.name in entries.keys() - changed):
-            repo.stage_cache.save(stages[name])  # so that an undone edit finds the training
+            with chdir(root):  # the run cache looks for dvc.yaml there
+                repo.stage_cache.save(stages[name])  # so that an undone edit finds the training
         return sorted(
             stage.name
             for stage in trainings

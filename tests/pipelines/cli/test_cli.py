@@ -61,6 +61,7 @@ def test_help_is_quick_to_load() -> None:
     listed = panels(shown.stdout)
     assert listed.pop("Options") == [
         "--version",
+        "--debug",
         "--install-completion",
         "--show-completion",
         "--help",

@@ -189,7 +189,7 @@ def test_errors_of_stores(tmp_path: Path) -> None:
     with pytest.raises(VSRError, match="did you mean 'train'"):
         opened.split("trian")
     (tmp_path / "out" / "clips-00000.arrow").write_bytes(b"ARROW1 and then nothing")
-    with pytest.raises(VSRError, match="run its stage again"):
+    with pytest.raises(VSRError, match="doctor --verify"):
         Store(tmp_path / "out").read("clip")
     with pytest.raises(VSRError, match="no frames"), ClipWriter(tmp_path, "empty") as writer:
         writer.finish(_attributes())

@@ -91,7 +91,9 @@ def test_a_target_stays_until_its_method_is_removed(root):
 @pytest.mark.parametrize("text", ["<<<<<<< HEAD", "[]", '{"targets": 3}'])
 def test_a_damaged_file_is_named(root, text):
     (root / "cells.json").write_text(text)
-    with pytest.raises(VSRError, match="cells.json is damaged"):
+    with pytest.raises(
+        VSRError, match="cells.json has the conflict" if "<<<" in text else "cells.json is damaged"
+    ):
         cells_file.refresh(root, edited(root))
 
 

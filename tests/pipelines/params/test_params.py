@@ -546,8 +546,8 @@ def test_every_map_of_params_drives_the_graph() -> None:
             ), entry
     assert "${graph.score}" in text
     assert (
-        text.count("persist: true") == 2
-    )  # such a stage is never restored from the run cache, which suits only `code` and `source`
+        text.count("persist: true") == 3
+    )  # such a stage is never restored from the run cache, which suits only `code`, `source` and `report`
     assert (
         "cache: false" not in text
     )  # `dvc repro --pull` would take such an output for pulled, and leave it missing

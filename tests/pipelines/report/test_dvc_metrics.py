@@ -118,7 +118,5 @@ def test_the_sections_name_what_the_report_stage_makes() -> None:
         *loaded["metrics"],
         *(path for plot in loaded["plots"] for shown in plot.values() for path in shown["y"]),
     ]
-    assert {Path(path).parts[0] for path in named} == set(loaded["stages"]["report"]["outs"])
-    assert loaded["stages"]["report"]["outs"] == [
-        "report"
-    ]  # cached, or the run cache would not have the stage
+    assert {Path(path).parts[0] for path in named} == {"report"}
+    assert loaded["stages"]["report"]["outs"] == [{"report": {"persist": True}}]  # and cached

@@ -313,7 +313,8 @@ class _Uploads:
     def _upload(self, repo: Repo, name: str) -> None:
         """Upload a stage's outputs, and then the entries of the run cache that lead to them."""
         target = name if name.endswith(".dvc") else f"{lockfile.GRAPH}:{name}"
-        stage = repo.stage.get_target(str(self._root / target))
+        with _pulling:  # DVC can reject a valid dvc.yaml while another thread reads it
+            stage = repo.stage.get_target(str(self._root / target))
         _forget_folders(repo)
         for objects in stage.get_used_objs().values():
             if lost := _repair_cache(repo, objects, [stage]):

@@ -27,7 +27,7 @@ from pipelines.compat.migration import (
     releases,
 )
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import lineage, lockfile
+from pipelines.runtime.dvc import freshness, lineage, lockfile
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
@@ -181,6 +181,16 @@ def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage
         assert stages - graph.needs.keys() <= {"in_step@tiny"}
     assert [cell.degradation for cell in results.load(root / "results")] == ["bd_x4", "bi_x4"]
     assert migrate(root).startswith("Nothing to do")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("edited", [False, True])
+def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
+    root = unpack("be99a7e", tmp_path)
+    if edited:
+        edit(root / "networks/tiny.py", "bicubic", "bilinear")
+    assert ("train@try2" in migrate(root)) == edited
+    assert [bool(cell.outdated) for cell in freshness.load_results(root)] == [edited]
 
 
 def test_a_graph_without_dependencies_on_steps_is_refused_and_replaced(tmp_path):

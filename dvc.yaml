@@ -343,7 +343,7 @@ stages:
         - data/lr/${item.corpus}/${item.degradation}
         - data/restored/${item.method}/${item.corpus}/${item.degradation}
         - data/code/recipes/${item.degradation}.json # the metric `consistency` degrades again
-        - data/code/stages/score.json
+        - data/code/stages/${item.code}.json # with the workspace's own metrics, if the corpus has any
       outs:
         - results/${item.method}/${item.corpus}/${item.degradation}
 

@@ -14,6 +14,7 @@ import importlib.util
 import json
 import os
 import re
+import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import asdict
@@ -82,6 +83,9 @@ OTHER_PARTS = re.compile(
 """Keys and prefixes of what a training saves besides its network."""
 
 MAX_NESTING = 8
+
+FROZEN = "frozen.pt"
+"""The file beside a training state with the weights that the training never updates."""
 
 REALBASICVSR_PREFIX = re.compile(r"^basicvsr\.")
 
@@ -169,6 +173,16 @@ def trained_weights(state: Mapping[str, Any]) -> dict[str, Tensor]:
     return first["network"] if first["average"] is None else first["average"]
 
 
+def checksum(weights: Mapping[str, Tensor]) -> int:
+    """The CRC-32 of the values of tensors, whatever their device and layout."""
+    crc = 0
+    for name in sorted(weights):
+        crc = zlib.crc32(
+            weights[name].cpu().flatten().contiguous().view(torch.uint8).numpy().data, crc
+        )
+    return crc
+
+
 def load(
     path: Path | str, expect: str | None = None, variants: Iterable[Options] = ({},)
 ) -> Network:
@@ -195,7 +209,15 @@ def load(
             raise ValueError(
                 f"{path} is a training state that does not name its network: resume the training, and use its next state."
             )
-        content, metadata = trained_weights(content), {METADATA: str(content[METADATA])}
+        frozen = {}
+        if "omitted" in content:
+            file = path.with_name(FROZEN)
+            frozen = _tensors(formats.read(file)[0]) if file.is_file() else {}
+            if checksum(frozen) != content["omitted"]:
+                raise ValueError(
+                    f"{path} omits the frozen weights: put the {FROZEN} of its training beside it."
+                )
+        content, metadata = frozen | trained_weights(content), {METADATA: str(content[METADATA])}
     identity: Identity | None
     if METADATA in metadata:
         state, identity = _tensors(content), _identity(json.loads(metadata[METADATA]), path)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import copy
 import importlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import torch
 from torch import nn
@@ -55,16 +56,42 @@ def _adapted(name: str, root: Path, profile: Profile, options: Options) -> Netwo
     from models.backbones.adapter import adapt
 
     assert profile.network is not None
-    for option in options.keys() - profile.arguments.keys():
+    for option in options.keys() - profile.arguments.keys() - {"tiles"}:
         raise ValueError(registry.unknown_name(f"option of {name}", option, profile.arguments))
-    place, attribute = user_code.split(profile.network.class_)
+    with imported(profile.network.class_, root) as constructor:
+        # The arguments of a profile or checkpoint are complete, and omit `tiles` if it has none.
+        complete = options.keys() >= profile.arguments.keys() - {"tiles"}
+        return adapt(name, constructor, options if complete else profile.arguments | options)
+
+
+@contextmanager
+def imported(reference: str, root: Path) -> Iterator[Callable[..., Any]]:
+    """Yield a user's class or function, while its neighbours can be imported by their names.
+
+    Raises:
+        ValueError: its module fails, or lacks it.
+    """
+    place, attribute = user_code.split(reference)
     with user_code.importable(place, root) as module_name:
         with foreign.explained(f"{place} cannot be imported", "install or correct that"):
             module = importlib.import_module(module_name)
         if not callable(constructor := getattr(module, attribute, None)):
             classes = [key for key, value in vars(module).items() if isinstance(value, type)]
             raise ValueError(registry.unknown_name(f"class of {place}", attribute, classes))
-        return adapt(name, constructor, profile.arguments | options)
+        yield constructor
+
+
+def check_importable(name: str) -> None:
+    """Raise `VSRError` unless a network exists, and its file and packages can be imported."""
+    files.enter_workspace()
+    try:
+        if registry.network_class(name) is Network:
+            root, (profile, *_) = _profiles(name)
+            assert profile.network is not None
+            with imported(profile.network.class_, root):
+                pass
+    except ValueError as error:
+        raise VSRError(str(error)) from error
 
 
 def _variants(name: str) -> Iterator[Options]:
@@ -84,6 +111,7 @@ def create(name: str, **options: object) -> Network:
     Raises:
         VSRError: the network does not exist, or an option or its value is invalid.
     """
+    files.enter_workspace()
     try:
         return models.create(name, **options)
     except ValueError as error:
@@ -115,6 +143,7 @@ def load(
         VSRError: the file is missing, damaged, or not a checkpoint of `expect` or of any known
             network.
     """
+    files.enter_workspace()
     here = files.local(path)
     try:
         return models.load(here, expect, variants or (_variants(expect) if expect else ()))

@@ -148,6 +148,11 @@ class Restored(Record):
     """The run key of the method's training; `seed` is the seed of that training."""
     seed: int | None = None
 
+    @property
+    def store(self) -> str:
+        """The path of the restored frames in the workspace."""
+        return f"data/restored/{self.method}/{self.corpus}/{self.degradation}"
+
     @model_validator(mode="after")
     def _explained(self) -> Restored:
         if not self.applicable and not self.reason:
@@ -163,6 +168,8 @@ class Result(Restored):
     protocols: dict[str, Scores] = {}
     measured_with: dict[str, dict[str, str]] = {}
     """Versions and settings of the tools used, by metric."""
+    sparse: dict[str, int] = Field(default={}, exclude_if=lambda sparse: not sparse)
+    """The metrics that scored only every n-th frame, each with its n."""
     scoring_device: str | None = None
     """Where network-based metrics ran, in the format of `device`; `cpu` if there are none."""
 
@@ -239,6 +246,15 @@ class Timing(Record):
     """The part of each time that computes priors; None without any, and before release 0.6."""
     without_priors: bool = False
     """Whether the times lack priors that the method needs, because their weights were missing."""
+    engine: str | None = None
+    """`pytorch`. It is None for external tools, and before release 0.8."""
+    native_seconds: FiniteFloat | None = None
+    """The time per frame with our native CPU kernels, for the networks that can use them."""
+
+    @property
+    def may_be_native(self) -> bool:
+        """Whether a release before 0.8 took the times, which gave some networks faster kernels."""
+        return self.device == "cpu" and self.engine is None
 
     @property
     def place(self) -> str:
@@ -253,6 +269,8 @@ class Timing(Record):
         return (
             f"{self.hardware or self.device}, {threads}, {self.precision}, "
             f"passes of {self.window}{busy}{', without priors' * self.without_priors}"
+            f"{', plain PyTorch' * bool(self.engine)}"
+            f"{', before release 0.8 and perhaps with native kernels' * self.may_be_native}"
         )
 
 

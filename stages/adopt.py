@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from functools import partial
 
 from pipelines import networks, params, weights
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
@@ -20,16 +22,11 @@ def run(arguments: Namespace) -> None:
     origin: dict[str, str | None] = {"weights": None}
     if baseline.weights:
         path = weights.checkpoint(baseline.weights, baseline.sha256)
-        network = networks.load_as(path, baseline.method, profile.arguments)
+        create = partial(networks.load_as, path, baseline.method, profile.arguments)
         note = weights.describe(baseline.weights, path)
         origin = {**weights.record(baseline.weights, path)}
     else:
-        network = networks.create(baseline.method, **profile.arguments)
-        if network.needs_weights:
-            raise VSRError(
-                f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it "
-                "an experiment."
-            )
+        create = partial(networks.create, baseline.method, **profile.arguments)
         note = "closed form, nothing trained"
     record: saved_network.Record = {
         "name": name,
@@ -41,8 +38,19 @@ def run(arguments: Namespace) -> None:
             {"profile": baseline.profile, **origin, **profile.model_dump()}
         ),
     }
+    out = data("trained", name)
+
+    def save() -> None:
+        network = create()
+        if network.needs_weights and not baseline.weights:
+            raise VSRError(
+                f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it "
+                "an experiment."
+            )
+        saved_network.write(out, network, record)
+
     verify(stage)
-    saved_network.write(data("trained", name), network, record)
+    placement.on_worker(save)
     end(stage)
 
 

@@ -14,6 +14,7 @@ from pipelines.clips.store import Store, assemble
 from pipelines.evaluation import misalignment
 from pipelines.evaluation.given import IngestGiven
 from pipelines.runtime import placement
+from pipelines.runtime.dvc import ingested
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.trial import sample
@@ -35,7 +36,9 @@ def run(arguments: Namespace) -> None:
     clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:
-        with placement.choose_placement(placement.reading(lengths(clips))) as place:
+        keys = {clip: ingested.key(*pair) for clip, pair in jobs.items()}
+        new = [jobs[clip][0] for clip in ingested.reuse(stage, keys, {"lr": out})]
+        with placement.choose_placement(placement.reading(lengths(new))) as place:
             store_builder.build(
                 jobs,
                 IngestGiven,
@@ -46,6 +49,7 @@ def run(arguments: Namespace) -> None:
                 verify=partial(verify, stage),
                 here=place.here,
             )
+        ingested.confirm(stage)
         if isinstance(corpus, params.Pairs):
             stored = list(Store(out).clips.values())
             for warning in misalignment.warnings(

@@ -17,7 +17,7 @@ from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
 from pipelines.priors import motion_vectors
 from pipelines.runtime import placement
-from pipelines.runtime.dvc import held_out
+from pipelines.runtime.dvc import held_out, ingested
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.trial import ledger, sample
@@ -58,8 +58,11 @@ def ingest(arguments: Namespace) -> None:
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
     }
     scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
-    with placement.choose_placement(placement.reading(lengths(hr_clips))) as place:
-        for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
+    for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
+        keys = {clip.name: ingested.key(clip) for clip in clips}
+        new = ingested.reuse(stage, keys, {folder: path for folder, (path, _) in stores.items()})
+        seconds = placement.reading(lengths([clip for clip in clips if clip.name in new]))
+        with placement.choose_placement(seconds) as place:
             jobs = {clip.name: clip for clip in clips}
             label = f"ingest {name}{suffix}"
             store_builder.build(
@@ -82,6 +85,7 @@ def ingest(arguments: Namespace) -> None:
             frames, buffers = (Store(path) for path, _ in stores.values())
             for fault in motion_vectors.misfits(frames, buffers):
                 log.warning(fault)
+    ingested.confirm(stage)
     end(stage)
 
 

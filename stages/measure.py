@@ -18,6 +18,7 @@ from pipelines import params, results
 from pipelines.clips import fit
 from pipelines.clips.store import Store
 from pipelines.results import MEASURED, Cost, Timing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.shared_timings import shared
 from pipelines.support.cpu import all_threads, prepare_process
@@ -93,16 +94,14 @@ def _subject(
 
 
 def _on_device(measure: Callable[[], tuple[Cost, Timing]], fresh: bool) -> tuple[Cost, Timing]:
-    """Call `measure` on the cluster's GPU, or else on this machine.
+    """Call `measure` on a worker of the cluster, or else on this machine.
 
     With `fresh` it gets a new process, since one that has restored before shows too low a peak.
     """
     if fresh:
         with ProcessPoolExecutor(1, get_context("spawn"), prepare_process) as process:
             return process.submit(_on_device, measure, False).result()
-    from pipelines.runtime.ray.cluster import on_gpu  # a shared timing needs no import of Ray
-
-    return on_gpu(measure)
+    return placement.on_worker(measure, reserve=True)
 
 
 def measured(

@@ -4,24 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 
 from safetensors.torch import load_file
 
 from models import Network
+from pipelines.monitoring import Points
 from pipelines.params import Params, Schedule
-from pipelines.runtime import tracking
+from pipelines.runtime import placement, tracking
 from pipelines.runtime.dvc import finished, lineage
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used, trainer
-from pipelines.runtime.ray.cluster import connect
+from pipelines.runtime.ray.cluster import ensure_connection
 from pipelines.runtime.ray.outbox import Outbox
-from pipelines.runtime.tracking import tracked
-from pipelines.support import settings
-from pipelines.support.notes import show
+from pipelines.runtime.tracking import curves, tracked
+from pipelines.support import files, settings
+from pipelines.support.notes import Note, show
 from pipelines.training import saved_network
 from pipelines.training.loop import Task
 from pipelines.training.optimisation.selection import describe
+from pipelines.training.saved_network import Record
 from pipelines.training.state import final_weights, load
 from pipelines.training.validation import long_clip
 from stages.common import ROOT
@@ -32,14 +35,15 @@ def train(
     loaded: Params,
     build: Callable[[], Task],
     schedule: Schedule,
-    network: Network,
-    record: saved_network.Record,
+    create: Callable[[], Network],
+    record: Record,
     out: Path,
-    headline: Callable[[int], str] | None = None,
+    headline: Callable[[int], str],
 ) -> None:
     """Train a network, resume its training or reuse a finished one, and write it to `out`.
 
     Args:
+        create: makes the network that gets the final weights. Like `build`, it runs on a worker.
         headline: gives the first note of the record, for the number of steps that were taken.
 
     Raises:
@@ -47,11 +51,8 @@ def train(
             training, the training fails, or an input changed meanwhile.
     """
     earlier = finished.find_training(stage)
-    # Build the task once here, so that errors in the recipe surface before any worker starts.
-    task = build()
-    task_notes = getattr(task, "notes", [])
-    long = long_clip.LongClip.of(task)
-    del task  # its networks would occupy memory throughout the training
+    # Errors in the recipe surface here, before the training waits for its GPUs.
+    task_notes, long = placement.on_worker(partial(_inspect, build))
     show(task_notes)
     tracking.preflight()
     recorded_params = {
@@ -62,7 +63,7 @@ def train(
     later_notes = [*record["notes"], *task_notes]
 
     def all_notes(steps: int, ending: list[str]) -> list[str]:
-        return [*([headline(steps)] if headline else []), *ending, *later_notes]
+        return [headline(steps), *ending, *later_notes]
 
     record = {
         **record,
@@ -70,49 +71,56 @@ def train(
         "params": recorded_params,
         "notes": all_notes(schedule.iterations, []),
     }
-    with nullcontext() if earlier or settings.IN_PROCESS.get() else connect():
+
+    def save(file: Path, record: Record) -> tuple[Record, list[str], Points, bool]:
+        """Write the network; also return notes, points to log, and whether it restores clips."""
+        if earlier:
+            weights = load_file(files.local(file))
+            outcome = earlier.record.get("kept")
+        else:
+            state = load(file)
+            weights = final_weights(state)
+            outcome = state.get("selection", {}).get("outcome")
+        network = create()
+        network.load_state_dict(weights)
+        keep_best = getattr(schedule, "keep", None) == "best"
+        notes = describe(outcome, schedule.iterations, keep_best) if outcome else []
+        if outcome and notes:
+            record |= {"kept": outcome, "notes": all_notes(outcome["steps"], notes)}
+        points = {}
+        if long is not None and (loss := long.try_loss(network)) is not None:
+            steps = outcome["steps"] if outcome else schedule.iterations
+            points[steps] = {"validation/long_clip_loss": loss}
+            show(diverging := long_clip.describe(loss))
+            record["notes"] += diverging
+        return saved_network.write(out, network, record), notes, points, network.restores
+
+    with nullcontext() if earlier or settings.IN_PROCESS.get() else ensure_connection():
         run = tracked.training(record, stage.inputs, loaded)
         with run.working():
             if earlier:
-                weights = load_file(earlier.weights)
-                outcome, device = earlier.record.get("kept"), earlier.record.get("device")
+                file = earlier.weights
+                record["device"] = earlier.record.get("device")
                 run.tag({"vsr.reused": earlier.record["run_key"]})
+                run.curves(curves.recall(ROOT, earlier.record["run_key"]))
             else:
-                state = load(
-                    trainer.run(
-                        build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run
-                    )
+                file = trainer.run(
+                    build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run
                 )
-                weights = final_weights(state)
-                outcome, device = (
-                    state.get("selection", {}).get("outcome"),
-                    devices_used.of(stage.work),
-                )
+                record["device"] = devices_used.of(stage.work)
             verify(stage)
-            network.load_state_dict(weights)
-            notes = (
-                describe(outcome, schedule.iterations, getattr(schedule, "keep", None) == "best")
-                if outcome
-                else []
-            )
-            if outcome and notes:
-                record |= {"kept": outcome, "notes": all_notes(outcome["steps"], notes)}
+            record, notes, points, restores = placement.on_worker(partial(save, file, record))
             outbox = Outbox(run, stage.work / trainer.UNSENT)
-            if long is not None:
-                loss = long.loss(network)
-                steps = outcome["steps"] if outcome else schedule.iterations
-                outbox.curves({steps: {"validation/long_clip_loss": loss}})
-                show(diverging := long_clip.describe(loss))
-                record["notes"] += diverging
-            record = saved_network.write(out, network, {**record, "device": device})
+            outbox.curves(points)
             outbox.flush()
+            curves.keep(ROOT, stage.run_key, run)
             run.tag(
                 tracking.device_tags(device=record["device"])
                 | tracked.outcome_tags(record, schedule.iterations)
             )
             # Only networks that restore clips are registered as models, not the flow networks
             # inside them.
-            registered = tracked.MODEL if network.restores else None
+            registered = tracked.MODEL if restores else None
             tracking.register_model(
                 run,
                 record["name"],
@@ -126,3 +134,9 @@ def train(
         print(
             f"reused the finished training of {earlier.record['name']}, which read the same inputs"
         )
+
+
+def _inspect(build: Callable[[], Task]) -> tuple[list[Note], long_clip.LongClip | None]:
+    """Build a task, and return its notes and the excerpt for its last validation."""
+    task = build()
+    return getattr(task, "notes", []), long_clip.LongClip.of(task)

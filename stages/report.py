@@ -9,11 +9,12 @@ from pipelines import results
 from pipelines.report.analysis import answer, claims, outdated
 from pipelines.report.papers import verdicts
 from pipelines.report.render import page
+from pipelines.report.viewers import preferences
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import freshness, report_state
 from pipelines.runtime.dvc.lineage import verify_outputs
 from pipelines.runtime.tracking import claims as tracked_claims
-from pipelines.runtime.tracking import mirror, tracked
+from pipelines.runtime.tracking import mirror, tracked, viewers
 from stages.common import ROOT, begin, end, main
 
 log = logging.getLogger("stages.report")
@@ -23,9 +24,12 @@ def report(arguments: Namespace) -> None:
     """Write `report/` from all existing results, log it to MLflow and print its conclusion."""
     stage, loaded = begin("report")
     tracking.preflight()
-    marked = page.publish(loaded, ROOT, freshness.load_results(ROOT))
+    read = report_state.inputs(ROOT)
+    marked = freshness.load_results(ROOT)
+    runs = mirror.update(stage, marked, loaded)
+    marked = page.publish(loaded, ROOT, marked)
     verify_outputs(stage)
-    mirror.update(stage, marked, loaded)
+    viewers.log(preferences.studies(ROOT, loaded, marked))
     tracked.report(ROOT / "report", marked, loaded)
     cells = results.current(marked)
     findings = claims.findings(loaded, cells)
@@ -34,7 +38,7 @@ def report(arguments: Namespace) -> None:
         findings,
         [key for key, claim in loaded.claims.items() if stale.intersection(claim.experiments)],
     )
-    report_state.note_mirrored(ROOT)
+    report_state.note(ROOT, read, runs)
     if warning := outdated.count(outdated.rows(loaded, marked)):
         log.warning(warning)
     answers = next(iter(answer.by_metric(loaded, cells)), [])

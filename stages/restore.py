@@ -91,7 +91,7 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
     """
     from models.common.threads import limit_threads
     from pipelines.restoring import forecast
-    from pipelines.runtime.ray.cluster import on_gpu
+    from pipelines.runtime.placement import on_worker
     from pipelines.runtime.ray.gpus import device_here
 
     sizes = [(clip.frames, fit.size(clip)) for clip in map(lr.clip, clips)]
@@ -103,7 +103,10 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
             return forecast.of_file(checkpoint, job, device_here())
 
     print(
-        f"{method}, if one worker restores all clips:", *on_gpu(sentences), sep="\n  ", flush=True
+        f"{method}, if one worker restores all clips:",
+        *on_worker(sentences, reserve=True),
+        sep="\n  ",
+        flush=True,
     )
 
 

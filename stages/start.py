@@ -13,6 +13,7 @@ from functools import partial
 from models.common.frozen import Frozen
 from pipelines import networks, params, weights
 from pipelines.params.methods import PIPELINE
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
@@ -43,10 +44,10 @@ def run(arguments: Namespace) -> None:
     }
     out = data("trained", name)
     if start.training and start.network != PIPELINE:
-        network = networks.create(start.network, **start.options)
+        create = partial(networks.create, start.network, **start.options)
         part, source = (
             ("autoencoder", "frames")
-            if network.name == AUTOENCODER
+            if start.network == AUTOENCODER
             else ("flow network", "exact flow")
         )
 
@@ -54,7 +55,8 @@ def run(arguments: Namespace) -> None:
             return f"{part} trained here for {steps} steps on the {source} of {start.corpus}"
 
         record |= {"corpus": start.corpus, "trained_on": start.corpus, "notes": []}
-        train(stage, loaded, task_builder(start), start.training, network, record, out, headline)
+        with placement.one_connection():
+            train(stage, loaded, task_builder(start), start.training, create, record, out, headline)
     elif start.network == PIPELINE:
         network = networks.create(PIPELINE, **start.options)
         sources = pretrained.of_start(start)
@@ -69,7 +71,7 @@ def run(arguments: Namespace) -> None:
     else:
         assert start.weights
         path = weights.checkpoint(start.weights, start.sha256)
-        network = networks.load_as(path, start.network, start.options)
+        load = partial(networks.load_as, path, start.network, start.options)
         record |= {
             "run_key": stage.run_key,
             "notes": [f"{start.network} with {weights.describe(start.weights)}"],
@@ -78,7 +80,7 @@ def run(arguments: Namespace) -> None:
             "params": saved_network.flat({**settings, **weights.record(start.weights, path)})
         }
         verify(stage)
-        saved_network.write(out, network, record)
+        placement.on_worker(lambda: saved_network.write(out, load(), record))
     end(stage)
 
 

@@ -19,7 +19,7 @@ baselines:
 
 tests:
   corpora:
-    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim]}
+    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim, lpips_vgg], sparse: {lpips_vgg: 25}, optional: [lpips_vgg]}
   degradations: [bi_x4]
 
 cells: named
@@ -31,4 +31,4 @@ suites:
               smfanet_df2k, safmn_ntire2023, realesr_general_x4v3, realesr_animevideo_v3]
     corpora: [vid4]
     degradations: [bi_x4]
-    metrics: [psnr, ssim]
+    metrics: [psnr, ssim, lpips_vgg]

@@ -57,9 +57,12 @@ baselines:
 
 tests:
   corpora:
-    reds: {split: test, passes: {window: 100, overlap: 10}, protocols: [reds4, compressed], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]}
-    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]}
-    udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]}
+    reds: {split: test, passes: {window: 100, overlap: 10}, protocols: [reds4, compressed], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, maniqa, clipiqa, vmaf],
+           optional: [maniqa, clipiqa]}
+    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, maniqa, clipiqa, vmaf],
+           optional: [maniqa, clipiqa]}
+    udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, maniqa, clipiqa, vmaf],
+           optional: [maniqa, clipiqa]}
   degradations: [crf15_x4, crf25_x4, crf35_x4]
 
 cells: named
@@ -70,13 +73,13 @@ suites:
     methods: [bicubic, sdatc_reds, pp_crf15, pp_crf25, pp_crf35, realbasicvsr_published, realesrgan_published, realbasicvsr_reds, realesrgan_reds]
     corpora: [reds, vid4, udm10]
     degradations: [crf15_x4, crf25_x4, crf35_x4]
-    metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]
+    metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, maniqa, clipiqa, vmaf]
   sdatc_modules:
     title: SDATC, Tables IV to VII
     methods: [sdatc_alone, sdatc_dcm, sdatc_capm, sdatc_stam, sdatc_reds]
     corpora: [reds]
     degradations: [crf15_x4, crf25_x4, crf35_x4]
-    metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]
+    metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, maniqa, clipiqa, vmaf]
   sdatc_first_stages:             # without a suite, they would be tested on all nine pairs
     title: The initial checkpoints of SDATC and its baselines
     methods: [bicubic, sdatc_denoiser, plusplus_reds, realbasicvsr_first, realesrgan_first]

@@ -1,10 +1,13 @@
 # STAR at paper size: real-world degradation, restored by a text-to-video model (Xie et al., 2025)
 # No checksums of the published files are known, so the three `sha256` below are yours to fill in.
 # The paper trains on 200,000 captioned clips of OpenVid-1M; REDS stands in for them.
+# Its test set OpenVid30 is not public. REDS30 is taken to be the validation set of REDS, so `star_reds`, which trains on it, is not tested there.
 
 corpora:
   udm10: {kind: udm10, source: datasets/UDM10}
   reds: {kind: reds, source: datasets/REDS, partition: reds4}
+  reds30: {kind: frames, source: datasets/REDS/val/val_sharp, split: test}
+  videolq: {kind: unpaired, source: datasets/VideoLQ, scale: 4}
 
 degradations: [realworld_x4]
 
@@ -26,10 +29,16 @@ baselines:
   star_light: {method: star, profile: published, prior: none, weights: weights/light_deg.pt, sha256: "00000000"}
   star_heavy: {method: star, profile: published, prior: none, weights: weights/heavy_deg.pt, sha256: "00000000"}
 
+metrics:
+  # docs/paper.md has this file. Replace the zeros by what `sha256sum` prints.
+  dover: {code: "networks/DOVER/metric.py:Dover", takes: clip, reference: false, better: higher, label: DOVER, weights: weights/DOVER.pth, sha256: "00000000"}
+
 tests:
   corpora:
-    udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, warping_error_raft_large]}
-  degradations: [realworld_x4]
+    udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, dover, warping_error_raft_large], optional: [dover]}
+    reds30: {split: test, passes: {window: 100, overlap: 10}, protocols: [rgb], metrics: [psnr, ssim, lpips_alex, dover, warping_error_raft_large], optional: [dover]}
+    videolq: {split: test, passes: {window: 100, overlap: 10}, protocols: [rgb], metrics: [niqe, ilniqe, dover, warping_error_raft_large], optional: [ilniqe, dover]}
+  degradations: [realworld_x4, given]
 
 cells: named
 
@@ -39,7 +48,19 @@ suites:
     methods: [bicubic, realbasicvsr_published, realesrgan_published, star_light, star_heavy, star_reds]
     corpora: [udm10]
     degradations: [realworld_x4]
-    metrics: [psnr, ssim, lpips_alex, warping_error_raft_large]
+    metrics: [psnr, ssim, lpips_alex, dover, warping_error_raft_large]
+  star_reds30:
+    title: STAR, Table 1, REDS30
+    methods: [bicubic, realbasicvsr_published, realesrgan_published, star_light, star_heavy]
+    corpora: [reds30]
+    degradations: [realworld_x4]
+    metrics: [psnr, ssim, lpips_alex, dover, warping_error_raft_large]
+  star_videolq:
+    title: STAR, Table 1, VideoLQ
+    methods: [bicubic, realbasicvsr_published, realesrgan_published, star_light, star_heavy, star_reds]
+    corpora: [videolq]
+    degradations: [given]
+    metrics: [niqe, ilniqe, dover, warping_error_raft_large]
   star_frequency:
     title: STAR, Table 4
     methods: [star_without_frequency, star_unseparated, star_inverse, star_reds]

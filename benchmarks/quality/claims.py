@@ -19,8 +19,7 @@ import pandas as pd
 
 from benchmarks.quality.diagnose import head, row
 from pipelines import params, results
-from pipelines.params import Params, controls
-from pipelines.params.inheritance import DEFAULTS
+from pipelines.params import controls
 from pipelines.report.analysis import claims, overview, tables
 from pipelines.report.render import forest
 from pipelines.report.render.claims import markdown
@@ -29,7 +28,7 @@ from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
 from pipelines.weights.catalogue import newest
-from pipelines.workspace import creation, studies, yaml_editor
+from pipelines.workspace import creation, studies
 
 RESULTS = checkout.SHIPPED / "studies" / "results"
 PAGE, PLOT = checkout.SHIPPED / "docs" / "systems.md", checkout.SHIPPED / "docs" / "claims.svg"
@@ -43,12 +42,6 @@ _COLUMNS = ["method", "corpus", "degradation", "protocol", "metric", "clip", "va
 
 
 @cache
-def _shipped(study: str) -> Params:
-    """The parameters of a workspace that `vsr init` makes for the study."""
-    texts = {Path("params.yaml"): creation.params_of([study]).text, DEFAULTS: creation.NEW_DEFAULTS}
-    return yaml_editor.check(checkout.SHIPPED, texts)
-
-
 def keep(workspace: Path) -> Path:
     """Write the scores of a workspace's clips and its networks' costs; return the file.
 
@@ -60,7 +53,7 @@ def keep(workspace: Path) -> Path:
     names = [name for name in loaded.suites if name in studies.shipped()]
     if len(names) != 1 or not names[0].startswith("claims_"):
         raise VSRError(f"{workspace} is not the workspace of one study claims_*: give another.")
-    study = _shipped(names[0])
+    study = creation.load_studies([names[0]])
     if (
         study.tested.keys() - loaded.tested.keys()
         or any(loaded.tests.corpora.get(name) != test for name, test in study.tests.corpora.items())
@@ -88,7 +81,7 @@ def keep(workspace: Path) -> Path:
 
 def findings(file: Path, only: str | None = None) -> list[claims.Finding]:
     """Judge the claims of a study by its file of scores, on all of its corpora or `only` one."""
-    study = _shipped(file.stem)
+    study = creation.load_studies([file.stem])
     rows = pd.read_csv(file, dtype={"clip": str})
     parameters = rows[rows.metric == "parameters"].set_index("method").value
     scores: dict[tuple[str, str, str], Any] = defaultdict(
@@ -168,7 +161,7 @@ def table(found: Sequence[claims.Finding]) -> str:
 def _print_by_corpus(file: Path) -> None:
     """Print a row for each claim on each corpus, with the scores of both sides and the baseline."""
     rows = pd.read_csv(file, dtype={"clip": str}).dropna()
-    baseline = rows[rows.method.isin(_shipped(file.stem).baselines)]
+    baseline = rows[rows.method.isin(creation.load_studies([file.stem]).baselines)]
     means = baseline.groupby(["corpus", "degradation", "protocol", "metric"]).value.mean()
     for corpus, first_protocol in rows.drop_duplicates("corpus")[["corpus", "protocol"]].to_numpy():
         for finding in findings(file, corpus):

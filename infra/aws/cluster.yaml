@@ -69,12 +69,13 @@ available_node_types:
 
 head_node_type: head
 
-# Run outside the container: mount the shared disk.
+# Run outside the container: mount the shared disk, and log in to ECR if the image is there.
 initialization_commands:
   - sudo mkdir -p /shared
   - sudo apt-get install --yes nfs-common
   - mountpoint --quiet /shared || sudo mount -t nfs4 -o nfsvers=4.1,rsize=1048576,wsize=1048576,hard,timeo=600,retrans=2,noresvport ${VSR_EFS}.efs.${AWS_DEFAULT_REGION}.amazonaws.com:/ /shared
   - sudo chown 1000:1000 /shared
+  - case ${VSR_IMAGE} in *.dkr.ecr.*) aws ecr get-login-password --region $(echo ${VSR_IMAGE} | cut -d. -f4) | docker login --username AWS --password-stdin $(echo ${VSR_IMAGE} | cut -d/ -f1);; esac
 
 head_start_ray_commands:
   - ray stop

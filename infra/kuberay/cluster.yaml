@@ -58,8 +58,12 @@ spec:
               resources:
                 requests: {cpu: "8", memory: 28Gi, nvidia.com/gpu: "1"}
                 limits: {cpu: "8", memory: 28Gi, nvidia.com/gpu: "1"}
-              volumeMounts: [{name: shm, mountPath: /dev/shm}]
+              volumeMounts: [{name: shm, mountPath: /dev/shm}, {name: cache, mountPath: /tmp}]
           volumes:
+            - name: cache # copies of clips and checkpoints; deleted with the pod
+              ephemeral:
+                volumeClaimTemplate:
+                  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 500Gi}}}
             - name: shm
               emptyDir: {medium: Memory, sizeLimit: 8Gi}
 ---

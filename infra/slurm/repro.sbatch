@@ -15,6 +15,7 @@ if ! [[ $end =~ ^[0-9]+$ ]] || ((end - $(date +%s) < 2 * margin)); then
     echo "error: the job needs a time limit of more than twice VSR_SLURM_MARGIN, $margin s: raise --time." >&2
     exit 1
 fi
+export VSR_SHARED_DISK=${VSR_SHARED_DISK:-1} # 0 copies the clips to each node, which spares a slow shared disk
 export VSR_CHECKPOINT_AT=$((end - margin))
 if ((${SLURM_GPUS_ON_NODE:-0})); then
     export VSR_GPUS=${VSR_GPUS:-$((SLURM_GPUS_ON_NODE * SLURM_JOB_NUM_NODES))}

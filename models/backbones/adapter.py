@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from itertools import product
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from models.backbones.framewise import FramewiseNetwork
-from models.common.registry import Network, Options, construct
+from models.common.registry import Network, Options, construct, pad_frames
 
 PREFIX = "network."
 """What an adapter puts before the names of its module's parameters."""
@@ -84,6 +85,42 @@ class ImageAdapter(Adapter, FramewiseNetwork):
         return self.run(frames)
 
 
+class TiledAdapter(Adapter):
+    """Runs the module `network` on overlapping tiles of a clip; see `Tiles` of params.yaml."""
+
+    def forward(self, clip: Tensor) -> Tensor:
+        (length, side), (frames, pixels) = (
+            self.options["tiles"][key] for key in ("size", "overlap")
+        )
+        scale, multiple = int(self.scale), self.options["pad_to"] or 1
+        samples, count, _, height, width = clip.shape
+
+        def spans(whole: int, size: int, overlap: int) -> list[slice]:
+            starts = [*range(0, whole - size, size - overlap), max(0, whole - size)]
+            return [slice(start, min(whole, start + size)) for start in starts]
+
+        def kept(span: slice, whole: int) -> tuple[slice, slice]:
+            """The part of a restored tile that counts: in the tile, and in the frame."""
+            # The authors cut these pixels from the output, although the overlap is in LR pixels.
+            first = scale * span.start + (pixels // 2 if span.start else 0)
+            last = scale * span.stop - (pixels - pixels // 2 if span.stop < whole else 0)
+            return slice(first - scale * span.start, last - scale * span.start), slice(first, last)
+
+        total = clip.new_zeros(samples, count, 3, scale * height, scale * width)
+        weight = torch.zeros_like(total[:1, :, :1])
+        for time, rows, columns in product(
+            spans(count, length, frames), spans(height, side, pixels), spans(width, side, pixels)
+        ):
+            tile = clip[:, time, :, rows, columns]
+            restored = self.run(
+                pad_frames(tile, -tile.shape[-2] % multiple, -tile.shape[-1] % multiple)
+            )
+            (tile_y, y), (tile_x, x) = kept(rows, height), kept(columns, width)
+            total[:, time, :, y, x] += restored[..., tile_y, tile_x]
+            weight[:, time, :, y, x] += 1
+        return total / weight
+
+
 class _Namespace(dict[str, Any]):
     """An option that is a mapping. Its keys are attributes too, for classes that take `args`."""
 
@@ -113,12 +150,15 @@ def adapt(name: str, constructor: Callable[..., Any], settings: Options) -> Adap
         raise ValueError(
             f"the `class` of {name} gives a {type(module).__name__}: name an nn.Module."
         )
-    adapter = ImageAdapter() if settings["takes"] == "image" else Adapter()
+    tiled = "tiles" in settings
+    adapter = (
+        ImageAdapter() if settings["takes"] == "image" else TiledAdapter() if tiled else Adapter()
+    )
     adapter.name = name
     adapter.options = settings
     adapter.network = module
     adapter.scale = settings["scale"]
-    adapter.pad_to = settings["pad_to"] or 1
+    adapter.pad_to = 1 if tiled else settings["pad_to"] or 1
     adapter.output = settings["output"]
     adapter.min_frames = settings["frames"] or 1
     if settings["takes"] == "window":

@@ -8,7 +8,8 @@ import ctypes
 import struct
 import warnings
 from array import array
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from threading import Lock, local
 from typing import Any
@@ -64,6 +65,17 @@ def add_threads(count: int) -> None:
     """
     global _added
     _added = count
+
+
+@contextmanager
+def disabled() -> Iterator[None]:
+    """Leave all work to PyTorch's own operators during the block, in all threads."""
+    global _AVAILABLE
+    before, _AVAILABLE = _AVAILABLE, False
+    try:
+        yield
+    finally:
+        _AVAILABLE = before
 
 
 def threads() -> int:

@@ -73,6 +73,7 @@ def application() -> typer.Typer:
     from pipelines.cli.help import Group, command_class, description
     from pipelines.cli.migrate import migrate
     from pipelines.cli.networks import card, export_network
+    from pipelines.cli.paper import viewers
     from pipelines.cli.project import clean, doctor, options, report, repro, sources, ui
     from pipelines.cli.published import fetch, weights
     from pipelines.cli.restore import PANELS, restore
@@ -91,7 +92,7 @@ def application() -> typer.Typer:
     groups: dict[str, tuple[Callable[..., None], ...]] = {
         "Your footage": (restore, tune, preview, diagnose, pick, degrade, score),
         "Networks and data sets": (weights, card, export_network, fetch),
-        "Comparisons in a workspace": (init, add, repro, report, compare, ui, export),
+        "Comparisons in a workspace": (init, add, repro, report, compare, viewers, ui, export),
         "A remote cluster": (submit, jobs),
         "Maintenance": (doctor, debug, migrate, clean, sources),
     }

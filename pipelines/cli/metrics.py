@@ -11,21 +11,21 @@ def print_metrics(as_json: bool) -> None:
     """Print all metrics as a table or as JSON."""
     import math
 
-    from pipelines.metrics import METRICS, unavailable
+    from pipelines.metrics import METRICS, own, unavailable
 
     entries: list[dict[str, Any]] = [
         {
             "name": metric.name,
             "what": metric.label + (f" in {metric.unit}" if metric.unit else ""),
             "better": "higher" if metric.higher_is_better else "lower",
-            "range": [metric.low, metric.high if math.isfinite(metric.high) else None],
+            "range": [end if math.isfinite(end) else None for end in (metric.low, metric.high)],
             "reference": metric.reference,
             "weights": list(metric.weights),
             "unavailable": unavailable(metric),
             "licence": metric.licence,
             "source": metric.source,
         }
-        for metric in METRICS.values()
+        for metric in (METRICS | own.defined()).values()
     ]
     if as_json:
         print(json.dumps(entries))
@@ -44,7 +44,11 @@ def print_metrics(as_json: bool) -> None:
             entry["name"],
             entry["what"],
             entry["better"],
-            f"{low:g} to {high:g}" if high is not None else f"from {low:g}",
+            "unknown"
+            if low is None
+            else f"{low:g} to {high:g}"
+            if high is not None
+            else f"from {low:g}",
             "needed" if entry["reference"] else "not needed",
             ", ".join(entry["weights"]) or "none",
             "no" if entry["unavailable"] else "yes",

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from pipelines.cli.paper import write_figure
 from pipelines.cli.workspace import with_studies
 from pipelines.support.errors import VSRError
 
@@ -173,25 +174,50 @@ def report(
     tables: Annotated[
         bool, typer.Option("--tables", help="Only print the tables, and write nothing.")
     ] = False,
+    figure: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SUITE",
+            help="Only write this suite's strip of crops to figures/, as PDF and PNG.",
+        ),
+    ] = None,
+    pair: Annotated[
+        str | None,
+        typer.Option(
+            metavar="CORPUS/DEGRADATION", help="The figure's test pair; by default the first."
+        ),
+    ] = None,
+    clip: Annotated[str | None, typer.Option(help="Its clip; by default the first.")] = None,
+    frame: Annotated[
+        int | None, typer.Option(min=0, help="Its frame, from 0; by default the middle one.")
+    ] = None,
+    box: Annotated[
+        str | None,
+        typer.Option(
+            metavar="LEFT,TOP,WIDTH,HEIGHT",
+            help="Its crop in pixels; by default where the methods differ most.",
+        ),
+    ] = None,
 ) -> None:
     """Write the report from the existing results, and print its tables and the best methods."""
     from rich.console import Console
 
-    from pipelines import params, results
-    from pipelines.report.analysis import outdated
+    from pipelines import params
     from pipelines.report.render import formats, page
     from pipelines.runtime.dvc import freshness
 
     root = params.workspace()
     loaded = params.load()
+    if figure is not None:
+        return write_figure(figure, pair, clip, frame, box)
+    if {pair, clip, frame, box} != {None}:
+        raise VSRError("--pair, --clip, --frame and --box belong to a figure: add --figure SUITE.")
     if latex is not None:
         return _print_latex(loaded, root, latex)
     if tables:
         return formats.show_tables(loaded, _current(loaded, root), Console())
     marked = page.publish(loaded, root, freshness.load_results(root))
-    for line in outdated.lines(loaded, marked):
-        log.warning(line)
-    cells = results.current(marked)
+    cells = freshness.without_outdated(marked, loaded)
     formats.show_tables(loaded, cells, Console())
     _show_answers(loaded, cells, root)
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from pipelines.support.checkout import SHIPPED
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
@@ -49,9 +50,9 @@ def init(
 
     names = study or [studies.STARTER]
     merged = creation.params_of(names)
-    loaded = _loaded(merged)
+    loaded = creation.load_studies(names)
     root = folder.expanduser().resolve()
-    creation.create(root, merged.text)
+    creation.create(root, merged.text, studies.recipes(SHIPPED, names))
     cells_file.refresh(root, loaded)
     creation.commit(root)
     print(f"Made a workspace in {root} with {_named(names)}.")
@@ -90,7 +91,7 @@ def add(
         selected = [studies.named(name) for name in names or studies.listed()]
         for study in sorted(selected, key=lambda study: not study.embedded):
             print(f"{study.name}: {study.title}")
-            _say_needs(_loaded(creation.params_of([study.name])))
+            _say_needs(creation.load_studies([study.name]))
             print()
         return
     if not names:
@@ -163,14 +164,6 @@ def _add(root: Path, names: Sequence[str]) -> None:
 
 def _named(names: Sequence[str]) -> str:
     return f"the stud{'y' if len(names) == 1 else 'ies'} {', '.join(names)}"
-
-
-def _loaded(merged: Merged) -> Params:
-    """Parse and validate the merged text of a params.yaml, together with the shipped recipes."""
-    from pipelines.support import checkout
-    from pipelines.workspace import yaml_editor
-
-    return yaml_editor.check(checkout.SHIPPED, {Path("params.yaml"): merged.text})
 
 
 def _say_kept(merged: Merged) -> None:

@@ -34,7 +34,6 @@ from pipelines.clips.storage.writer import (
     SHARD_BYTES,
     ClipWriter,
     assemble,
-    extract,
     finished,
     part_path,
 )
@@ -183,12 +182,6 @@ class Store:
         """
         scale = self._metadata(clip, column).get(b"scale")
         return float(scale) if scale else None
-
-    def extract(self, clip: str, folder: Path) -> None:
-        """Copy a clip into a folder of finished clips, for `assemble`."""
-        row = self.clip(clip)
-        self._check(row)
-        extract(self._reader(row.file), row, folder)
 
     def _check(self, clip: Clip) -> None:
         if clip.name in self._checked:

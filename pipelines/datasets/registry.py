@@ -74,6 +74,7 @@ def _reds(file: str, sha256: str) -> Archive:
     )
 
 
+_OF_VIMEO = "for non-commercial use, according to a copy of its readme"
 _UNSTATED = "no licence is stated"
 _TOFLOW = "http://data.csail.mit.edu/tofu/"
 
@@ -134,7 +135,7 @@ DATASETS: dict[str, Dataset] = {
     "vimeo90k": Dataset(
         "vimeo_septuplet",
         "91,701 septuplets, 82 GB",
-        _UNSTATED,
+        _OF_VIMEO,
         "http://toflow.csail.mit.edu",
         (Archive(f"{_TOFLOW}dataset/vimeo_septuplet.zip", "vimeo_septuplet.zip"),),
         {"kind": "vimeo90k"},
@@ -143,7 +144,7 @@ DATASETS: dict[str, Dataset] = {
     "vimeo90k_t": Dataset(
         "vimeo_test_clean",
         "7,824 septuplets, 15 GB",
-        _UNSTATED,
+        _OF_VIMEO,
         "http://toflow.csail.mit.edu",
         (Archive(f"{_TOFLOW}testset/vimeo_test_clean.zip", "vimeo_test_clean.zip"),),
         {"kind": "vimeo90k"},

@@ -74,6 +74,7 @@ class Score:
         pictured: the clips to save sample images of; None for all.
         filmed: whether to save a sample video along with the images.
         motions: the motion of clips by name, if the HR store lacks it.
+        sparse: see `Protocol`.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -90,9 +91,10 @@ class Score:
         pictured: Collection[str] | None = None,
         filmed: bool = True,
         motions: Mapping[str, str] | None = None,
+        sparse: tuple[tuple[str, int], ...] = (),
     ) -> None:
         self._motions = motions or {}
-        self._protocols = [registry.get(name) for name in protocols]
+        self._protocols = [replace(registry.get(name), sparse=sparse) for name in protocols]
         self._lr_metrics = [name for name in metrics if registered(name).degraded]
         self._metrics = [name for name in metrics if name not in self._lr_metrics]
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
@@ -157,7 +159,7 @@ class Score:
         lr = self._lr.clips[result.clip]
         clip = result.clip
         frames = lr.frames
-        protocol = replace(registry.get(lead.protocol), border=0)
+        protocol = replace(registry.get(lead.protocol), border=0, sparse=self._protocols[0].sparse)
         pictures = dict(result.pictures)
 
         def redegraded() -> Iterator[np.ndarray]:

@@ -44,10 +44,11 @@ class ScoreIncomplete:
         device: str,
         pictured: Collection[str],
         motions: Mapping[str, str] | None = None,
+        sparse: tuple[tuple[str, int], ...] = (),
     ) -> None:
         self._motions = motions or {}
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
-        self._protocols = [registry.get(name) for name in protocols]
+        self._protocols = [replace(registry.get(name), sparse=sparse) for name in protocols]
         self._metrics = metrics
         self._device = device
         self._pictured = pictured

@@ -37,6 +37,7 @@ class Protocol:
         motion: score only the clips whose HR clip has this parameter `motion`; None for all clips.
         mirrored: networks get the clip forwards and then backwards, see `restore`.
         source: the papers that use this protocol.
+        sparse: metrics that take only every n-th of the scored frames, each with its n.
 
     Raises:
         VSRError: the channel, choice of frames or motion is unknown, or a number is negative.
@@ -50,6 +51,7 @@ class Protocol:
     motion: Motion | None = None
     mirrored: bool = False
     source: str = ""
+    sparse: tuple[tuple[str, int], ...] = ()
 
     def __post_init__(self) -> None:
         if self.channel not in ("y", "rgb"):
@@ -232,6 +234,8 @@ def check(params: Params) -> None:
         VSRError: a name is unknown, the protocols of a test are incompatible, or a corpus without
             ground truth has no no-reference metric. The message names the entry.
     """
+    for name in params.metrics.keys() & metrics.METRICS:
+        raise VSRError(f"params.yaml: metrics.{name} is one of vsr's metrics: choose another name.")
     for corpus, test in params.tests.corpora.items():
         with _prefixed(f"tests.corpora.{corpus}"):
             check_mirrored(
@@ -242,7 +246,11 @@ def check(params: Params) -> None:
             no_reference = [
                 name
                 for name in test.metrics
-                if not metrics.get(name).reference and not metrics.get(name).degraded
+                if (
+                    not params.metrics[name].reference
+                    if name in params.metrics
+                    else not metrics.get(name).reference and not metrics.get(name).degraded
+                )
             ]
             if isinstance(params.corpora[corpus], Unpaired) and not no_reference:
                 raise VSRError(
@@ -251,7 +259,8 @@ def check(params: Params) -> None:
     for key, suite in params.suites.items():
         with _prefixed(f"suites.{key}"):
             for name in suite.metrics:
-                metrics.get(name)
+                if name not in params.metrics:
+                    metrics.get(name)
 
 
 @contextmanager

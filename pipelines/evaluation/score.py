@@ -110,6 +110,10 @@ class Scorer:
                 "use a longer clip."
             )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
+        self._sparse = {name: self._scored[::step] for name, step in protocol.sparse}
+        for name in self._sparse.keys() & self._measures.keys():
+            if not isinstance(self._measures[name], Framewise):
+                raise VSRError(f"{name} does not score single frames: remove it from `sparse`.")
         sides = [metric.smallest for metric in self._metrics] or [1]
         self._smallest = 2 * protocol.border + (min(sides) if lenient else max(sides))
         self._lenient = lenient
@@ -151,6 +155,8 @@ class Scorer:
         pairs = {"protocol": pair}
         psnr = None
         for metric in self._active_metrics():
+            if frame not in self._sparse.get(metric.name, [frame]):
+                continue
             if metric.channel not in pairs:
                 pairs[metric.channel] = (
                     self.protocol.select(restored, metric.channel),
@@ -226,7 +232,7 @@ class Scorer:
         given_up = {
             name
             for name, left_out in self._left_out.items()
-            if left_out.frames == len(self._scored)
+            if left_out.frames >= len(self._sparse.get(name, self._scored))
         }
         return [metric for metric in self._metrics if metric.name not in given_up]
 
@@ -279,6 +285,13 @@ def metrics_by_protocol(
     }
 
 
+def unavailable(metrics: Iterable[str]) -> dict[str, str]:
+    """The reason for each of the metrics that cannot be computed on this machine."""
+    return {
+        name: reason for name in metrics if (reason := registry.unavailable(registry.get(name)))
+    }
+
+
 def available(
     metrics: Sequence[str], no_redegrading: str | None
 ) -> tuple[list[str], dict[str, str]]:
@@ -298,11 +311,7 @@ def available(
             applies.
     """
     requested = {name: registry.get(name) for name in metrics}
-    missing = [
-        f"{name} {reason}"
-        for name, metric in requested.items()
-        if (reason := registry.unavailable(metric))
-    ]
+    missing = [f"{name} {reason}" for name, reason in unavailable(metrics).items()]
     if missing:
         raise VSRError(
             f"not all metrics can be computed here ({'; '.join(missing)}): install what they need, "

@@ -10,7 +10,7 @@ import importlib.util
 from itertools import chain
 
 from pipelines import weights
-from pipelines.metrics import consistency, fidelity, iqa, niqe, perceptual, temporal
+from pipelines.metrics import consistency, fidelity, iqa, niqe, own, perceptual, temporal
 from pipelines.metrics.fidelity import PEAK, PSNR_CAP, luma, ms_ssim, psnr, ssim
 from pipelines.metrics.metric import Measure, Metric
 from pipelines.support.errors import unknown
@@ -39,14 +39,15 @@ EXTRAS = {"iqa": "pyiqa"}
 
 
 def get(name: str) -> Metric:
-    """Look up a metric by name.
+    """Look up a metric by name, among ours and the workspace's.
 
     Raises:
         VSRError: there is no metric of that name.
     """
-    if name not in METRICS:
-        raise unknown("metric", name, METRICS)
-    return METRICS[name]
+    known = METRICS if name in METRICS else METRICS | own.defined()
+    if name not in known:
+        raise unknown("metric", name, known)
+    return known[name]
 
 
 def unavailable(metric: Metric) -> str | None:

@@ -342,7 +342,9 @@ def _load_weights(path: Path) -> dict[str, Tensor]:
     import torch
 
     if path.suffix != ".onnx":
-        state = torch.load(path, map_location="cpu", weights_only=True)
+        from models.common import formats
+
+        state: Any = formats.read(path)[0]
         return {
             name.removeprefix("features."): value
             for name, value in state.items()

@@ -228,8 +228,8 @@ def _lacks_vmaf() -> str | None:
 class _Vmaf:
     """Measures VMAF, the mean over the frames of a clip."""
 
-    def __init__(self) -> None:
-        self._vmaf = video.Vmaf(VMAF_MODEL)
+    def __init__(self, model: str) -> None:
+        self._vmaf = video.Vmaf(model)
         self._details: dict[str, str] = {}
 
     def add(self, restored: np.ndarray, truth: np.ndarray) -> None:
@@ -246,6 +246,25 @@ class _Vmaf:
 
 def _eight_bit(frame: np.ndarray) -> np.ndarray:
     return np.rint(frame).astype(np.uint8)
+
+
+def _vmaf_metric(name: str, label: str, model: str) -> Metric:
+    return Metric(
+        name=name,
+        label=label,
+        unit="",
+        decimals=2,
+        higher_is_better=True,
+        low=0.0,
+        high=100.0,
+        channel="luma",
+        reference=True,
+        licence="BSD-2-Clause-Patent",
+        source=f"Netflix, libvmaf, model {model}; on BT.601 limited-range luma, rounded to 8 bits",
+        build=lambda device: _Vmaf(model),
+        smallest=video.VMAF_SMALLEST,
+        lacks=_lacks_vmaf,
+    )
 
 
 def _warping_error_metric(name: str, label: str, *needs: str) -> Metric:
@@ -306,21 +325,7 @@ METRICS = (
     _tof_metric("farneback", "Farnebäck", _tof_by_farneback),
     _tof_metric("raft_large", "RAFT", partial(_tof_by_model, "raft_large"), "raft_large"),
     _tof_metric("raft_small", "RAFT-small", partial(_tof_by_model, "raft_small"), "raft_small"),
-    Metric(
-        name="vmaf",
-        label="VMAF",
-        unit="",
-        decimals=2,
-        higher_is_better=True,
-        low=0.0,
-        high=100.0,
-        channel="luma",
-        reference=True,
-        licence="BSD-2-Clause-Patent",
-        source=f"Netflix, libvmaf, model {VMAF_MODEL}; on BT.601 limited-range luma, rounded to 8 "
-        "bits",
-        build=lambda device: _Vmaf(),
-        smallest=video.VMAF_SMALLEST,
-        lacks=_lacks_vmaf,
-    ),
+    _vmaf_metric("vmaf", "VMAF", VMAF_MODEL),
+    # "No enhancement gain": sharpening and more contrast cannot raise it.
+    _vmaf_metric("vmaf_neg", "VMAF-NEG", f"{VMAF_MODEL}neg"),
 )

@@ -92,6 +92,7 @@ from pipelines.params.optimisation import (
     Psnr,
     Texture,
 )
+from pipelines.params.own_metrics import OwnMetric
 from pipelines.params.priors import (
     Dis,
     Felzenszwalb,
@@ -151,6 +152,8 @@ class Params(Strict):
     """Methods without a training: in closed form, or with pretrained weights."""
     externals: dict[Name, External] = {}
     """Other tools, by their results or their command."""
+    metrics: dict[Name, OwnMetric] = {}
+    """Your own metrics, which `tests` and `suites` name like the others."""
     tests: Tests
     """What methods can be tested on, and how."""
     cells: Literal["all", "named"] | None = None

@@ -6,9 +6,16 @@ import re
 from collections.abc import Container
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import ConfigDict, Field, PositiveFloat, PositiveInt, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    ConfigDict,
+    Field,
+    PositiveFloat,
+    PositiveInt,
+    model_validator,
+)
 
-from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, is_path, optional
+from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, Term, is_path, optional
 from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.optimisation import Learning, Losses, Precision
 
@@ -194,12 +201,35 @@ class Training(Schedule, Losses):
         return scale_range(self.degradation or [])
 
 
+def check_reference(reference: str) -> str:
+    """Return the name of a user's class or function, or raise `ValueError` if it has another form."""
+    if reference.endswith(".py") or not re.fullmatch(r"(.+\.py:|\w+(\.\w+)*[.:])\w+", reference):
+        raise ValueError("write package.module.Class or path/to/file.py:Class")
+    return reference
+
+
+class Tiles(Strict):
+    """Tiles of a clip as VRT's authors test it. Both keys are [frames, LR pixels].
+
+    Overlaps are averaged, except for `overlap` / 2 restored pixels at the inner edges of a tile.
+    """
+
+    size: Annotated[list[PositiveInt], Field(min_length=2, max_length=2)]
+    overlap: Annotated[list[Annotated[int, Field(ge=0)]], Field(min_length=2, max_length=2)]
+
+    @model_validator(mode="after")
+    def _check_overlap(self) -> Self:
+        if any(overlap >= size for size, overlap in zip(self.size, self.overlap, strict=True)):
+            raise ValueError("set `overlap` below `size`")
+        return self
+
+
 class ExistingNetwork(Strict):
     """An existing `nn.Module` that is used unchanged. It maps RGB in [0, 1] to the same range."""
 
     model_config = ConfigDict(serialize_by_alias=True)
 
-    class_: str = Field(alias="class")
+    class_: Annotated[str, AfterValidator(check_reference)] = Field(alias="class")
     """`package.module.Class`, or `file.py:Class` with a path from the workspace. A function that
     returns the module works too. It is called with the profile's `options`."""
     scale: PositiveInt
@@ -213,20 +243,15 @@ class ExistingNetwork(Strict):
     """Pad frames by reflection until their sides are multiples of this, and crop the output."""
     output: Annotated[int, Field(ge=0)] | str | None = None
     """The index or key of the restored frames, if several results have their shape."""
-
-    @field_validator("class_")
-    @classmethod
-    def _check_class(cls, reference: str) -> str:
-        if reference.endswith(".py") or not re.fullmatch(
-            r"(.+\.py:|\w+(\.\w+)*[.:])\w+", reference
-        ):
-            raise ValueError("write package.module.Class or path/to/file.py:Class")
-        return reference
+    tiles: Tiles | None = optional()
+    """Restore clips in these tiles, each padded by `pad_to`."""
 
     @model_validator(mode="after")
     def _check_frames(self) -> Self:
         if self.takes == "window" and (self.frames or 0) % 2 == 0:
             raise ValueError("set `frames` to the length of the window, an odd number")
+        if self.tiles and self.takes != "clip":
+            raise ValueError("`tiles` are for `takes: clip`: remove them")
         if self.takes == "image" and self.frames not in (None, 1):
             raise ValueError("an image is one frame: remove `frames`")
         return self
@@ -405,6 +430,18 @@ class Test(Strict):
     protocols: Choices
     metrics: Choices
     keep_frames: bool | None = optional()
+    sparse: dict[Term, PositiveInt] | None = optional()
+    """For slow metrics of single frames: score only every n-th frame, as in `{lpips_vgg: 10}`."""
+    optional: Choices | None = optional()
+    """Those of the `metrics` whose columns stay empty if their code or weights are missing."""
+
+    @model_validator(mode="after")
+    def _check_optional(self) -> Test:
+        if not {*(self.sparse or ())} <= {*self.metrics}:
+            raise ValueError("`sparse` must name only `metrics`")
+        if not {*(self.optional or ())} < {*self.metrics}:
+            raise ValueError("`optional` must list only some of the `metrics`")
+        return self
 
 
 class Tests(Strict):
@@ -434,7 +471,7 @@ class Diagnosed(Strict):
 class Suite(Strict):
     """One table of the report: a row per method, and a column per corpus, degradation and metric.
 
-    `footage` maps clips to their diagnosis, if the suite reproduces the degradation of the user's
+    Its first metric ranks the methods. `footage` maps clips to their diagnosis, if the suite reproduces the degradation of the user's
     own footage. The report shows such suites first.
     """
 

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypeVar
 
 from pipelines.clips.store import Store
 from pipelines.runtime import resources
 from pipelines.runtime.ray import devices_used
-from pipelines.support import cuda, numerics, settings
+from pipelines.support import checkout, cuda, numerics, settings
 from pipelines.support.cpu import importing_torch
+
+T = TypeVar("T")
 
 SMALL = settings.SMALL_SECONDS.name
 
@@ -67,8 +70,7 @@ def choose_placement(
         return
     threshold = settings.SMALL_SECONDS.get()
     small = seconds is not None and seconds < threshold
-    local = os.environ.get("RAY_ADDRESS", "") in ("", settings.OWN_CLUSTER.get())
-    if small and local and not (network and may_use_gpu()):
+    if seconds == 0 and not network or small and _is_local() and not (network and may_use_gpu()):
         yield _noted(Place("cpu", 0.0, here=True), work)
         return
     from pipelines.runtime.ray import cluster  # Ray takes a second to import
@@ -76,6 +78,39 @@ def choose_placement(
     with cluster.connect():
         share = cluster.gpu_share() if network else 0.0
         yield _noted(Place("cuda" if share else "cpu", share, here=False), work)
+
+
+def on_worker(function: Callable[[], T], reserve: bool = False) -> T:
+    """Call a function that builds a network: on a worker of the user's cluster, else right here.
+
+    With `reserve`, it runs the network too, and waits for a GPU of its own if Ray has any.
+    """
+    shares_gpu = reserve and os.environ.get("RAY_ADDRESS") and not settings.IN_PROCESS.get()
+    if _is_local() and not (shares_gpu and may_use_gpu()):
+        return function()
+    from pipelines.runtime.ray import cluster, worker_calls
+
+    with cluster.ensure_connection():
+        return worker_calls.call(function, reserve)
+
+
+def one_connection() -> AbstractContextManager[None]:
+    """Stay connected to the user's cluster, so that calls of `on_worker` can share a process."""
+    if _is_local():
+        return nullcontext()
+    from pipelines.runtime.ray import cluster
+
+    return cluster.ensure_connection()
+
+
+def is_foreign(method: str) -> bool:
+    """Whether a method runs the code of a user or of spandrel. It is not imported."""
+    return method == "image" or not (checkout.CODE / "models" / f"{method}.py").is_file()
+
+
+def _is_local() -> bool:
+    address = os.environ.get("RAY_ADDRESS", "")
+    return settings.IN_PROCESS.get() or address in ("", settings.OWN_CLUSTER.get())
 
 
 def reading(lengths: Mapping[str, int] | None) -> float | None:

@@ -65,7 +65,18 @@ SECRETS = (
 """Environment variables that are not sent; the cluster must have its own."""
 REMOTE_OPTIONS = ("url", "endpointurl", "region")
 """Options of the DVC remote that are sent with a job."""
-NEW_FILES = ("models", "pipelines", "stages", "networks", "recipes", "cells.json", "dvc.lock")
+NEW_FILES = (
+    "models",
+    "pipelines",
+    "stages",
+    "networks",
+    "recipes",
+    "splits",
+    "votes",
+    ".vsr-project",
+    "cells.json",
+    "dvc.lock",
+)
 """Paths under which untracked files are sent too, unless git ignores them."""
 STOP_SECONDS = "60"
 """Time that a stopped job has to clean up before Ray kills it."""
@@ -420,6 +431,12 @@ def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
         _git(root, "read-tree", "HEAD", **index)
         _git(root, "add", "--update", **index)
         _git(root, "add", "--", *(name for name in NEW_FILES if (root / name).exists()), **index)
+        for line in _git(root, "ls-files", "--stage", "networks", **index).decode().splitlines():
+            if line.startswith("160000"):  # git's mode for a repository inside another
+                inner = line.partition("\t")[2]
+                raise VSRError(
+                    f"{inner} is a git repository, whose files would not be sent: move {inner}/.git away."
+                )
         diff = ("diff", "--cached", "--binary", "--no-color", "--no-ext-diff", "HEAD", "--", ".")
         names = _git(root, "diff", "--cached", "--name-only", "-z", "HEAD", **index).decode(
             errors="replace"

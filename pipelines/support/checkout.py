@@ -31,6 +31,12 @@ PLAIN, SAFE = "python -m", "python -P -m"
 CELLS = Path("cells.json")
 """The generated file of a workspace that dvc.yaml takes its stages from."""
 
+PROJECT = Path(".vsr-project")
+"""The file with the name that tells a workspace's project from others in MLflow."""
+
+VOTES = Path("votes")
+"""The folder of a workspace with the votes of viewers."""
+
 NETWORKS = Path("networks")
 """The folder of a workspace with the user's own networks."""
 

@@ -22,6 +22,11 @@ def of_text(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
+def md5(content: bytes) -> str:
+    """The hash by which DVC would know a file with these bytes."""
+    return hashlib.md5(content, usedforsecurity=False).hexdigest()
+
+
 @functools.cache  # metrics verify their weights for every clip, and VGG16 has half a gigabyte
 def _hashed(path: Path, size: int, modified: int) -> str:
     return _of_content(path)

@@ -6,8 +6,14 @@ driver's disk, so the runtime installs a `Remote` there that copies the files.
 
 from __future__ import annotations
 
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
+
+from pipelines.support import atomic
 
 
 class Remote(Protocol):
@@ -19,6 +25,14 @@ class Remote(Protocol):
 
     def head(self, path: Path, count: int) -> bytes:
         """Read the first `count` bytes of a file."""
+        ...
+
+    def send(self, source: Path, target: Path, previous: Path | None = None) -> None:
+        """Copy a local file or folder to the other node atomically; see `publish`."""
+        ...
+
+    def enter_workspace(self) -> None:
+        """Change to a folder that has the workspace's files at their relative paths."""
         ...
 
 
@@ -57,3 +71,43 @@ def head(path: Path, count: int) -> bytes:
         return _remote.head(path, count)
     with path.open("rb") as file:
         return file.read(count)
+
+
+def enter_workspace() -> None:
+    """On another node, make the relative paths in a user's code and options work."""
+    if _remote is not None:
+        _remote.enter_workspace()
+
+
+@contextmanager
+def outgoing(path: Path, previous: Path | None = None) -> Iterator[Path]:
+    """Yield a path to write a file or folder to, which then becomes the driver's `path`.
+
+    An existing file there is renamed to `previous`, if that is given.
+    """
+    if _remote is not None:
+        with tempfile.TemporaryDirectory(prefix="vsr-outgoing-") as folder:
+            yield Path(folder, path.name)
+            _remote.send(Path(folder, path.name), path, previous)
+        return
+    draft = atomic.temporary_path(path, ".partial")
+    remove(draft)
+    try:
+        yield draft
+        publish(draft, path, previous)
+    finally:
+        remove(draft)
+
+
+def publish(draft: Path, path: Path, previous: Path | None) -> None:
+    """Rename a finished file or folder to `path`, and what was there to `previous`, if given."""
+    if previous and path.exists():
+        path.replace(previous)
+    shutil.rmtree(path, ignore_errors=True)
+    atomic.replace(draft, path)
+
+
+def remove(path: Path) -> None:
+    """Delete a file or folder, if it exists."""
+    shutil.rmtree(path, ignore_errors=True)
+    path.unlink(missing_ok=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Literal, Self
 
 log = logging.getLogger(__name__)
@@ -38,3 +38,9 @@ def listed(faults: dict[str, str]) -> str:
     """Format clips and their faults for a message: "clip 'a' has …; clip 'b' is …"."""
     named = "; ".join(f"clip {name!r} {fault}" for name, fault in list(faults.items())[:_NAMED])
     return named + (f"; and {len(faults) - _NAMED} more" if len(faults) > _NAMED else "")
+
+
+def briefly(names: Sequence[str]) -> str:
+    """Join names as "a, b and c". More than four are shortened to "a, b, c and N more"."""
+    *first, last = names if len(names) <= 4 else (*names[:3], f"{len(names) - 3} more")
+    return f"{', '.join(first)} and {last}" if first else last

@@ -100,6 +100,8 @@ NODE_CACHE = Setting(
     "the size of the file cache on a node in GB, above 0",
     lambda text: 1 <= float(text) * 1e9 < math.inf,
 )
+# 1 if all nodes see the workspace and the weights at the same paths, so that they copy no files.
+SHARED_DISK = Setting("VSR_SHARED_DISK", False, lambda text: text == "1")
 # The most GB of restored frames that wait in TMPDIR under `vsr restore --cluster`.
 SPOOL = Setting(
     "VSR_SPOOL", 8.0, float, "a size in GB, above 0", lambda text: 1 <= float(text) * 1e9 < math.inf
@@ -170,3 +172,5 @@ FORCED = Setting("VSR_FORCED", False, lambda text: text == "1")
 TRIAL = Setting("VSR_TRIAL", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)
+# 1 for stages that a fork server starts, although their cluster is not the command's own.
+SEND_CODE = Setting("VSR_SEND_CODE", False, lambda text: text == "1")

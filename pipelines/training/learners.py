@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import torch
-from torch import Tensor, distributed, nn
+from torch import Tensor, nn
 from torch.optim.swa_utils import get_ema_multi_avg_fn
 
 from models.common.deform import GuidedDeformConv
@@ -18,6 +18,7 @@ from pipelines.params import Learning, Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training import ranks
 from pipelines.training.optimisation.muon import Muon
+from pipelines.training.optimisation.sharding import gather_state
 from pipelines.training.schedules import rate
 
 
@@ -100,6 +101,20 @@ class Learner:
         """The network to validate and save: the moving average, if any, else the network itself."""
         return self.network if self._average is None else self._average
 
+    def frozen_weights(self, iterations: int) -> dict[str, Tensor]:
+        """The parameters that no step of a training of this length updates, by name."""
+        trained = {
+            id(each)
+            for group in self.groups
+            if group.frozen < iterations
+            for each in group.parameters
+        }
+        return {
+            name: value.detach()
+            for name, value in self.network.state_dict(keep_vars=True).items()
+            if isinstance(value, nn.Parameter) and id(value) not in trained
+        }
+
     def unfreezes(self, step: int) -> bool:
         """Return whether a group of parameters starts being trained at this step."""
         return any(group.frozen == step for group in self.groups)
@@ -178,12 +193,11 @@ class Learner:
         All ranks must call it at the same step. If the optimiser is sharded, only rank 0 gets its
         state.
         """
-        if self._sharded:
-            self._optimiser.consolidate_state_dict()
-        complete = not self._sharded or distributed.get_rank() == 0
         return {
             "network": self.network.state_dict(),
-            "optimiser": self._optimiser.state_dict() if complete else None,
+            "optimiser": gather_state(self._optimiser, self._parameters)
+            if self._sharded
+            else self._optimiser.state_dict(),
             "average": None if self._average is None else self._average.state_dict(),
             "scaler": self._scaler.state_dict() if self._scaler.is_enabled() else None,
         }

@@ -338,7 +338,7 @@ class _Updates:
             for network in dict.fromkeys([learner.network, learner.final]):
                 ranks.broadcast(network.parameters())
             return loss
-        return DistributedDataParallel(loss, broadcast_buffers=False)
+        return DistributedDataParallel(loss, broadcast_buffers=False, gradient_as_bucket_view=True)
 
 
 def _memory(device: torch.device) -> Metrics:

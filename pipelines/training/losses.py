@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from models.common import formats
 from models.common.blocks import LUMA, to_luma
 from pipelines.support.errors import VSRError, unknown
 
@@ -169,7 +170,7 @@ class Perceptual:
 
 def _load(features: torch.nn.Sequential, network: str, file: Path) -> None:
     try:
-        state = torch.load(file, map_location="cpu", weights_only=True)
+        state: Any = formats.read(file)[0]
         features.load_state_dict(
             {
                 key.removeprefix("features."): value

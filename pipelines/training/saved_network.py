@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
@@ -12,8 +11,7 @@ from typing import TYPE_CHECKING, Any, TypedDict, cast
 from safetensors import safe_open
 
 from pipelines import params
-from pipelines.support import files
-from pipelines.support.atomic import atomic_folder
+from pipelines.support import digests, files
 from pipelines.support.errors import VSRError, check_version
 
 if TYPE_CHECKING:  # importing torch takes seconds, and reading a record does not need it
@@ -122,9 +120,9 @@ def write(folder: Path, network: Network, record: Record) -> Record:
     }
     if sources := {name: asdict(source) for name, source in network.frozen_sources.items()}:
         of_network["pretrained"] = sources
-    with atomic_folder(folder) as building:
+    with files.outgoing(folder) as building:
         models.save(network, building / WEIGHTS)
-        sha256 = hashlib.sha256((building / WEIGHTS).read_bytes()).hexdigest()
+        sha256 = digests.sha256(building / WEIGHTS)
         record = {**record, **of_network, "sha256": sha256, "version": VERSION}
         (building / RECORD).write_text(json.dumps(record, indent=2, sort_keys=True) + "\n")
     return record

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import io
-import os
 import zipfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO
 
 import torch
 from torch import Tensor
 
-from models.checkpoints import trained_weights
-from pipelines.support import atomic
+from models.checkpoints import FROZEN, checksum, trained_weights
+from pipelines.support import files
 from pipelines.support.errors import VSRError, check_version
 
-VERSION = 2
-"""The format version of a state file, stored in it as `version`."""
+VERSION = 3
+"""The newest `version` of a state file. One that omits no weights is written as version 2."""
 
 State = dict[str, Any]
 """Everything needed to resume a training.
@@ -48,13 +48,62 @@ def save(state: State, path: Path) -> None:
     Raises:
         VSRError: it cannot be written; the previous states are unchanged.
     """
-    _write(path, lambda file: torch.save({**state, "version": VERSION}, file))
+    _write(path, partial(torch.save, {**state, "version": VERSION if "omitted" in state else 2}))
+
+
+class Checkpoints:
+    """Saves a training's states at `path` without the weights that it never updates.
+
+    Those are written once, to `FROZEN` beside it. The key `omitted` of a state has their checksum.
+
+    Args:
+        frozen: returns those weights of the first learner, by name.
+    """
+
+    def __init__(self, path: Path, frozen: Callable[[], dict[str, Tensor]]) -> None:
+        self._path = path
+        self._frozen = frozen
+        self._written: int | None = None
+
+    def save(self, state: State) -> None:
+        """Write a state; see `save`."""
+        if frozen := self._frozen():
+            state = {**state, "omitted": self.save_frozen()}  # a network may change them itself
+
+            def without_frozen(weights: dict[str, Tensor]) -> dict[str, Tensor]:
+                return {
+                    name: value
+                    for name, value in weights.items()
+                    if name not in frozen or not torch.equal(value, frozen[name].to(value.device))
+                }
+
+            state = _map_weights(state, without_frozen)
+        save(state, self._path)
+
+    def save_frozen(self) -> int:
+        """Write the frozen weights unless this process has, and return their checksum."""
+        frozen = self._frozen()
+        if (crc := checksum(frozen)) != self._written and frozen:
+            _write(self._path.with_name(FROZEN), partial(torch.save, frozen), keep=False)
+        self._written = crc
+        return crc
+
+
+def _map_weights(state: State, change: Callable[[dict[str, Tensor]], dict[str, Tensor]]) -> State:
+    """Apply a function to the first learner's current, averaged and best weights."""
+    name, first = next(iter(state["learners"].items()))
+    first = first | {key: change(first[key]) for key in ("network", "average") if first[key]}
+    best = state["selection"]["best"]
+    return state | {
+        "learners": state["learners"] | {name: first},
+        "selection": state["selection"] | {"best": best and change(best)},
+    }
 
 
 def packed(state: State) -> bytes:
     """Serialise a training state to bytes, which `put` can write to a file."""
     buffer = io.BytesIO()
-    torch.save({**state, "version": VERSION}, buffer)
+    torch.save({**state, "version": 2}, buffer)
     return buffer.getvalue()
 
 
@@ -63,17 +112,15 @@ def put(data: bytes, path: Path) -> None:
     _write(path, lambda file: file.write(data))
 
 
-def _write(path: Path, write: Callable[[BinaryIO], object]) -> None:
-    partial = path.with_name(path.name + ".partial")
+def _write(path: Path, write: Callable[[BinaryIO], object], keep: bool = True) -> None:
     try:
-        with partial.open("wb") as file:
+        with (
+            files.outgoing(path, _previous(path) if keep else None) as draft,
+            draft.open("wb") as file,
+        ):
             write(file)
-        if path.exists():
-            os.replace(path, _previous(path))
-        atomic.replace(partial, path)
     except (OSError, RuntimeError) as error:
         # After a failed write, closing the file fails too, and torch raises that error instead.
-        partial.unlink(missing_ok=True)
         cause = error if isinstance(error, OSError) else error.__context__
         if not isinstance(cause, OSError):
             raise
@@ -83,11 +130,14 @@ def _write(path: Path, write: Callable[[BinaryIO], object]) -> None:
         ) from error
 
 
-def newest(path: Path, say: Callable[[str], None]) -> State | None:
+def newest(
+    path: Path, say: Callable[[str], None], frozen: dict[str, Tensor] | None = None
+) -> State | None:
     """Load the training state to resume from.
 
     This is the state at `path` or, if that is missing or unreadable, the previous one. An
-    unreadable state is reported through `say`.
+    unreadable state is reported through `say`. The weights that it omits are taken from
+    `frozen` if these are the same, so that their file is not needed.
 
     Returns:
         None if there is no state.
@@ -96,36 +146,42 @@ def newest(path: Path, say: Callable[[str], None]) -> State | None:
         VSRError: no state can be read, or the newest is of a newer format.
     """
     previous = _previous(path)
-    if not path.is_file():
-        return load(previous) if previous.is_file() else None
+    if not files.local(path).is_file():
+        return load(previous, frozen) if files.local(previous).is_file() else None
     try:
         stored = _read(path)
     except VSRError as error:
-        if not previous.is_file():
+        if not files.local(previous).is_file():
             raise
-        state = load(previous)
+        state = load(previous, frozen)
         reason = str(error).partition(": remove")[0]
         say(f"resuming from the previous state, of step {state['step']}: {reason}")
         return state
-    return _current(stored, path)
+    return _current(stored, path, frozen)
 
 
 def _previous(path: Path) -> Path:
     return path.with_name("before_" + path.name)
 
 
-def load(path: Path) -> State:
-    """Read a state onto the CPU.
+def load(path: Path, frozen: dict[str, Tensor] | None = None) -> State:
+    """Map a state into memory, on any node. See `newest` for `frozen`.
 
     Raises:
         VSRError: it cannot be read, or is of a newer format.
     """
-    return _current(_read(path), path)
+    return _current(_read(path), path, frozen)
 
 
-def _current(stored: dict[str, Any], path: Path) -> State:
+def _current(stored: dict[str, Any], path: Path, frozen: dict[str, Tensor] | None) -> State:
     """Convert the content of a state file, of this or an older version, to the current `State`."""
     check_version("training state", path, stored.pop("version", None), VERSION)
+    if (crc := stored.pop("omitted", None)) is not None:
+        if not frozen or checksum(frozen) != crc:
+            frozen = _read(path.with_name(FROZEN))
+            if checksum(frozen) != crc:
+                raise VSRError(f"{FROZEN} does not belong to {path}: remove both to start over.")
+        return _map_weights(stored, frozen.__or__)
     if "optimiser" not in stored:
         return stored
     # Version 1 had a single learner: SPyNet, or a network that restores.
@@ -146,12 +202,13 @@ def is_damaged(file: BinaryIO) -> bool:
         return file.read(2) in (b"PK", b"\0\0", b"")  # anything else is no archive at all
 
 
-def _read(path: Path) -> dict[str, object]:
+def _read(path: Path) -> dict[str, Any]:
+    here = files.local(path)
     try:
-        with path.open("rb") as file:
+        with here.open("rb") as file:
             if is_damaged(file):
                 raise ValueError("it is damaged")
-        return torch.load(path, map_location="cpu", weights_only=True)
+        return torch.load(here, map_location="cpu", weights_only=True, mmap=True)
     except Exception as error:  # each kind of damage raises a different exception in torch
         reason = " ".join(str(error).split())[:200] or type(error).__name__
         raise VSRError(

@@ -149,8 +149,16 @@ REGISTRY: dict[str, Weights] = {
     ),
     # The publisher only gives the first 8 digits of its sha256.
     "vgg19": _torchvision("vgg19-dcbb9e9d.pth", "dcbb9e9d"),
-    "vgg16": _torchvision(
-        "vgg16-397923af.pth", "397923af8e79cdbb6a7127f12361acd7a2f83e06b05044ddf496e83de57a5bf0"
+    # timm's copy of torchvision's weights.
+    "vgg16": Weights(
+        "https://huggingface.co/timm/vgg16.tv_in1k/resolve/b8d8aa2dd860af9233c8c67385a8097fd6c35d3f/model.safetensors",
+        {
+            "vgg16.tv_in1k.safetensors": "57b026918159a6bf9faf8405c3a551903768e7138989d9c6224a14227203fad8"
+        },
+        "BSD-3-Clause",
+        ports={
+            "vgg16-397923af.pth": "397923af8e79cdbb6a7127f12361acd7a2f83e06b05044ddf496e83de57a5bf0"
+        },
     ),
     "inception_v3_fid": Weights(
         "https://github.com/toshas/torch-fidelity/releases/download/v0.2.0/",

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import os
+import re
+import secrets
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+from pipelines.params import Params
 from pipelines.params.inheritance import DEFAULTS
-from pipelines.support.checkout import CELLS
+from pipelines.support.checkout import CELLS, PROJECT, SHIPPED
 from pipelines.support.errors import VSRError
-from pipelines.workspace import schemas, studies, templates
+from pipelines.workspace import schemas, studies, templates, yaml_editor
 
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))
 _RESERVED = (
@@ -40,6 +43,12 @@ def params_of(names: Iterable[str]) -> studies.Merged:
     return studies.merge(Path(__file__).with_name("empty.yaml").read_text(encoding="utf-8"), names)
 
 
+def load_studies(names: Sequence[str]) -> Params:
+    """The validated params of a new workspace with these studies. Raises like `params_of`."""
+    texts = {Path("params.yaml"): params_of(names).text, DEFAULTS: NEW_DEFAULTS}
+    return yaml_editor.check(SHIPPED, texts | studies.recipes(SHIPPED, names))
+
+
 def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) -> None:
     """Create a workspace in a folder, which may already exist and contain other files.
 
@@ -61,6 +70,8 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
         )
     texts = {**templates.files(root), **(replaced or {}), Path("params.yaml"): params}
     texts |= {DEFAULTS: NEW_DEFAULTS, **schemas.files()}
+    words = re.findall("[a-z0-9]+", root.name.lower())
+    texts[PROJECT] = f"{'-'.join([*words, secrets.token_hex(3)])}\n"
     with ExitStack() as undo:
         for path in dict.fromkeys(
             place for file in (*texts, Path(".git")) for place in _from_top(root / file)
@@ -97,7 +108,7 @@ def commit(root: Path) -> None:
     ).returncode
     identity = () if has_identity else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
-    files += [str(path) for path in (DEFAULTS, schemas.FOLDER) if (root / path).exists()]
+    files += [str(path) for path in (DEFAULTS, PROJECT, schemas.FOLDER) if (root / path).exists()]
     _run(root, "git", "add", "--force", "--", *files)
     _run(
         root,

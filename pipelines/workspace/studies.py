@@ -1,6 +1,7 @@
 """Studies: shipped fragments of params.yaml, each defining one complete comparison.
 
-The first line of a study's file is a comment with its title.
+The first line of a study's file is a comment with its title. A file of the same name in
+`studies/recipes` has the methods that only this study uses.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Any
 import yaml
 
 from pipelines import params
+from pipelines.params import yaml_files
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
@@ -24,7 +26,7 @@ STARTER = "starter"
 SYSTEMS = "systems"
 """The name under which the shipped params.yaml is offered as a study."""
 
-OF_PAPER_SIZE = {"ada_vsr", "dap", "dcgu", "published", "rdg", "sdatc", "seem", "star"}
+OF_PAPER_SIZE = {"ada_vsr", "dap", "dcgu", "published", "rdg", "rivals", "sdatc", "seem", "star"}
 """The studies that are meant for a GPU cluster."""
 
 UNLISTED = {
@@ -54,6 +56,7 @@ _MAPS = (
             "latents",
             "experiments",
             "baselines",
+            "metrics",
         )
     ),
     ("tests", "corpora"),
@@ -179,6 +182,19 @@ def merge(text: str, names: Iterable[str]) -> Merged:
     return merged
 
 
+def recipes(root: Path, names: Iterable[str]) -> dict[Path, str]:
+    """The text of a workspace's methods with those that only these studies have; empty for none."""
+    file = params.FILES["methods"]
+    text = before = (root / file).read_text(encoding="utf-8")
+    for name in names:
+        if (own := checkout.SHIPPED / "studies" / "recipes" / f"{name}.yaml").is_file():
+            added = own.read_text(encoding="utf-8")
+            for method in yaml.load(added, yaml.CSafeLoader):
+                if method not in yaml_files.read(root / file):
+                    text = f"{text.rstrip()}\n\n{yaml_editor.entry_of(added, [method])}"
+    return {} if text == before else {file: text}
+
+
 def add(root: Path, names: Collection[str]) -> Merged:
     """Merge studies into the params.yaml of a workspace.
 
@@ -190,7 +206,7 @@ def add(root: Path, names: Collection[str]) -> Merged:
     merged = merge(path.read_text(encoding="utf-8"), names)
     if merged.added:
         try:
-            yaml_editor.save(root, {Path(path.name): merged.text})
+            yaml_editor.save(root, recipes(root, names) | {Path(path.name): merged.text})
         except VSRError as error:
             raise VSRError(
                 f"{' and '.join(names)} cannot be added to this workspace "

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -13,17 +14,19 @@ from pipelines.clips.store import Store
 from pipelines.evaluation import misalignment, protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
+from pipelines.evaluation.known import KnownScores
 from pipelines.evaluation.pictures import FILMED, pictured
-from pipelines.evaluation.score import available, metrics_by_protocol
+from pipelines.evaluation.score import available, metrics_by_protocol, unavailable
 from pipelines.metrics import consistency
 from pipelines.results import Restored
 from pipelines.runtime import placement, workers
-from pipelines.runtime.dvc import data_checks
+from pipelines.runtime.dvc import data_checks, finished
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.runtime.tracking import tracked
 from pipelines.runtime.tracking.ahead import Call
+from pipelines.support.atomic import file_name
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, begin, data, end
 
@@ -47,6 +50,14 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     motions = data_checks.motions(ROOT, loaded, corpus)
     clips = _clips_to_score(hr, list(restored.clips), test_protocols, corpus, motions)
     pair_notes = misalignment.notes([lr.clip(clip) for clip in clips], "LR frames")
+    sparse = test.sparse or {}
+    pair_notes = [
+        *pair_notes,
+        *(
+            f"{name} scores one frame in {step}, from the first"
+            for name, step in sorted(sparse.items())
+        ),
+    ]
     about = about.model_copy(update={"notes": (*about.notes, *pair_notes)})
     incomplete = is_incomplete(restored, hr)
     test_protocols = protocols.with_parts(
@@ -55,12 +66,13 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     no_redegrading = (
         consistency.unavailable(lr.clip(clip).attributes.parameters) for clip in restored.clips
     )
-    without_truth = {} if fit.has_truth(hr.clip(clips[0])) else _needing_truth(test.metrics)
+    left_out = unavailable(test.optional or ())
+    left_out |= {} if fit.has_truth(hr.clip(clips[0])) else _needing_truth(test.metrics)
     metric_names, skipped = available(
-        [metric for metric in test.metrics if metric not in without_truth],
+        [metric for metric in test.metrics if metric not in left_out],
         next(filter(None, no_redegrading), "needs whole frames" if incomplete else None),
     )
-    skipped |= without_truth
+    skipped |= left_out
     reasons = {
         protocol: {metric: skipped[metric] for metric in names if metric in skipped}
         for protocol, names in metrics_by_protocol(test_protocols, test.metrics).items()
@@ -68,25 +80,42 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     video.check_encoder("libx264")  # fail now: the thread's error would only show after scoring
     paths = restored.path, hr.path, lr.path
     worker = ScoreIncomplete if incomplete else partial(Score, filmed=False)
-    with ThreadPoolExecutor(1) as encoder:  # encodes videos while the clips are scored
-        video_clips = [] if incomplete else sorted(pictured(clips))[:FILMED]
-        videos = {clip: encoder.submit(Score(*paths, [], []).video, clip) for clip in video_clips}
-        scored = _score(
-            stage,
-            clips,
-            restored,
-            partial(worker, *paths, test.protocols, metric_names, motions=motions),
-            metric_names,
-            label,
+    known = KnownScores([each.name for each in test_protocols], metric_names, pictured(clips))
+    todo = _reuse(stage, known, clips, about, sparse)
+    if partly := sum(known.missing(clip) != tuple(metric_names) for clip in clips):
+        again = {name for names in todo if names != tuple(metric_names) for name in names} - {
+            "psnr"
+        }
+        print(
+            f"reused the scores of {partly} of {len(clips)} clips{', except ' * bool(again)}{', '.join(sorted(again))}"
         )
+    video_clips = [] if incomplete else sorted(pictured(clips))[:FILMED]
+    with ThreadPoolExecutor(1) as encoder:  # encodes videos while the clips are scored
+        videos = {
+            clip: encoder.submit(Score(*paths, [], []).video, clip)
+            for clip in video_clips
+            if clip not in known.videos
+        }
+        for names, group in todo.items():
+            scorer = partial(
+                worker,
+                *paths,
+                test.protocols,
+                names,
+                pictured=pictured(clips),
+                motions=motions,
+                sparse=(*sparse.items(),),
+            )
+            for clip_result in _score(stage, group, restored, scorer, names, label):
+                known.add(clip_result, names)
+    known.videos |= {clip: encoded.result() for clip, encoded in videos.items()}
+    scored = [known.result(clip, restored.clip(clip).frames) for clip in clips]
     pictures = {
         clip_result.clip: clip_result.pictures for clip_result in scored if clip_result.pictures
     }
-    pictures |= {
-        clip: pictures[clip] | {results.VIDEO: encoded.result()} for clip, encoded in videos.items()
-    }
+    pictures |= {clip: pictures[clip] | {results.VIDEO: known.videos[clip]} for clip in video_clips}
     result = combine(about, scored, reasons, stage.inputs).model_copy(
-        update={"scoring_device": devices_used.of(stage.work)}
+        update={"scoring_device": devices_used.of(stage.work), "sparse": sparse}
     )
     values = [
         value for clip_result in scored for score in clip_result.scores for value in score.measured
@@ -101,6 +130,24 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     )
     log(tracked.scores, stage, result, out, loaded)
     end(stage)
+
+
+def _reuse(
+    stage: Stage, known: KnownScores, clips: list[str], about: Restored, sparse: Mapping[str, int]
+) -> dict[tuple[str, ...], list[str]]:
+    """Add earlier scores to the `known` ones; return the other clips by the metrics they lack."""
+    for folder, same, edited in finished.earlier_scores(stage, clips):
+        lacking = {clip: known.missing(clip) for clip in same}
+        if any(lacking.values()) and (earlier := results.read(folder)).partial == about.partial:
+            edited |= {name for name, _ in earlier.sparse.items() ^ sparse.items()}
+            known.add_earlier(folder, same, edited)
+            if lacking != {clip: known.missing(clip) for clip in same}:
+                for device in (earlier.scoring_device or "cpu").split("+"):
+                    devices_used.note(stage.work, device)
+    todo = defaultdict(list)
+    for clip in filter(known.missing, clips):
+        todo[known.missing(clip)].append(clip)
+    return todo
 
 
 def _restored_now(stage: Stage, about: Restored, passes: params.Passes) -> Store:
@@ -128,26 +175,29 @@ def _needing_truth(names: Sequence[str]) -> dict[str, str]:
 def runs_network(names: Sequence[str]) -> bool:
     """Return whether any of the named metrics runs a neural network.
 
-    Such a metric has pretrained weights, or comes from a library that brings its own. NIQE does not
+    Such a metric has pretrained weights, or is a library's or the workspace's own. NIQE does not
     count: its weights are only statistics.
     """
-    return any(set(metric.weights) - {"niqe"} or metric.extra for metric in map(metrics.get, names))
+    return any(
+        set(metric.weights) - {"niqe"} or metric.extra or metric.name not in metrics.METRICS
+        for metric in map(metrics.get, names)
+    )
 
 
 def _score(
     stage: Stage,
     clips: Sequence[str],
     restored: Store,
-    worker: Callable[[str, Sequence[str]], workers.Worker[str, ClipResult]],
+    worker: Callable[[str], workers.Worker[str, ClipResult]],
     measured: Sequence[str],
     label: str,
 ) -> list[ClipResult]:
     """Score the clips in parallel, reusing any scores already saved in the work folder.
 
-    `worker` builds a scorer from the device and the names of the clips to save images of.
-    `measured` names the metrics.
+    `worker` builds a scorer for a device. `measured` names the metrics.
     """
-    saved: SavedResults[ClipResult] = SavedResults(stage.work / "scored", lambda clip: clip.frames)
+    folder = stage.work / "scored" / file_name("-".join(measured))
+    saved: SavedResults[ClipResult] = SavedResults(folder, lambda clip: clip.frames)
     todo = {clip: clip for clip in clips if not saved.has(clip)}
     if todo:
         network = runs_network(measured)
@@ -155,7 +205,7 @@ def _score(
             None if network else placement.PIXEL * placement.pixels(restored, todo) * len(measured)
         )
         with placement.choose_placement(seconds, stage.work, network) as place:
-            factory = partial(worker, place.device, pictured(clips))
+            factory = partial(worker, place.device)
             try:
                 if place.here:
                     workers.run_here(

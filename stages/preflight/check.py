@@ -9,6 +9,7 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.datasets import locations
+from pipelines.evaluation import protocols
 from pipelines.params import controls
 from pipelines.params.cells import possible_stores
 from pipelines.runtime.dvc import cells_file, data_checks, readiness
@@ -21,6 +22,7 @@ def run(arguments: Namespace) -> None:
     It prints the keys in which the sides of each claim differ. The stage has no output.
     """
     loaded = params.load()
+    protocols.check(loaded)
     for key, claim in loaded.claims.items():
         lines = controls.differences(loaded, claim) or ["nothing"]
         print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)

@@ -18,7 +18,7 @@ from tests.support.project import recall_analyses
 
 RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
-PRETRAINED = {"benchmark", "published", "seven"}
+PRETRAINED = {"rivals", "benchmark", "published", "seven"}
 CLAIMS = {f"claims_{paper}" for paper in ("dcgu", "star", "dap", "ada_vsr", "rdg", "seem", "sdatc")}
 CLAIMS.add("claims_dcgu_v2")
 
@@ -57,7 +57,8 @@ def test_there_is_a_study_for_every_suite_and_paper():
 @pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", studies.shipped())
 def test_every_study_has_a_graph(root, name):
-    (root / "params.yaml").write_text(creation.params_of([name]).text)
+    (root / "params.yaml").write_text(creation.params_of([]).text)
+    studies.add(root, [name])
     loaded = params.load()
     protocols.check(loaded)
     with closing(StageGraph(root)) as graph:

@@ -204,15 +204,21 @@ def forget(folder: Path, name: str) -> None:
     part_path(folder, name).with_suffix(".json").unlink(missing_ok=True)
 
 
-def extract(reader: pa.ipc.RecordBatchFileReader, clip: Clip, folder: Path) -> None:
-    """Copy a clip out of its shard, to the files that `ClipWriter` wrote for it."""
+def extract(shard: Path, clips: Iterable[Clip], folder: Path) -> set[str]:
+    """Copy clips out of a shard, to the files that `ClipWriter` wrote; return their names."""
     folder.mkdir(parents=True, exist_ok=True)
-    path = part_path(folder, clip.name)
-    path.unlink(missing_ok=True)  # it may be linked into a store
-    with _new_file(path, reader.schema) as writer:
-        for index in range(clip.first, clip.first + clip.frames):
-            writer.write_batch(reader.get_batch(index))
-    _write_row(path, replace(clip, file="", first=0))
+    names = set()
+    with pa.memory_map(str(shard)) as source:
+        reader = pa.ipc.open_file(source, options=READ_OPTIONS)
+        for clip in clips:
+            path = part_path(folder, clip.name)
+            path.unlink(missing_ok=True)  # it may be linked into a store
+            with _new_file(path, reader.schema) as writer:
+                for index in range(clip.first, clip.first + clip.frames):
+                    writer.write_batch(reader.get_batch(index))
+            _write_row(path, replace(clip, file="", first=0))
+            names.add(clip.name)
+    return names
 
 
 def _write_row(part: Path, clip: Clip) -> None:

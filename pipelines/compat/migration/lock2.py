@@ -5,7 +5,6 @@ Current fingerprints replace their dependencies on code. The hashes of data stay
 
 from __future__ import annotations
 
-import hashlib
 import json
 from pathlib import Path
 
@@ -16,7 +15,7 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.cache import Cache
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.support import checkout
+from pipelines.support import checkout, digests
 
 
 def convert(entries: Entries, root: Path, cache: Cache) -> Entries:
@@ -52,7 +51,7 @@ def of_released_code(entries: Entries) -> Entries:
 def on_disk(root: Path) -> dict[str, str]:
     """The MD5 of each fingerprint that is now in the workspace, keyed by path."""
     return {
-        file.relative_to(root).as_posix(): _md5(file.read_bytes())
+        file.relative_to(root).as_posix(): digests.md5(file.read_bytes())
         for file in (root / fingerprints.FOLDER).rglob("*.json")
     }
 
@@ -76,7 +75,7 @@ def _converted(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
     deps = [dep for path, dep in recorded.items() if not fingerprint(path) or path in edited]
     # A network or recipe that was deleted has no fingerprint.
     deps += [
-        lockfile.item(str(path), _md5((root / path).read_bytes()))
+        lockfile.item(str(path), digests.md5((root / path).read_bytes()))
         for path in sorted(code)
         if (root / path).is_file()
     ]
@@ -113,7 +112,3 @@ def _added_since(name: str, entry: Entry) -> list[Path]:
         for method in methods
         if stage.kind == "train"
     ]
-
-
-def _md5(content: bytes) -> str:
-    return hashlib.md5(content, usedforsecurity=False).hexdigest()

@@ -135,7 +135,12 @@ def _additions(root: Path, released: int) -> Plan | None:
         - _read(root / GRAPH)[1].get("stages", {}).keys()
     )
     # Converted entries have today's commands, which differ from those of an old clone.
-    if new_stages or released or releases.has_old_graph(root):
+    if (
+        new_stages
+        or released
+        or "stages/score.json" in _text(root / GRAPH)
+        or releases.has_old_graph(root)
+    ):
         texts |= _other_files(root, shipped)
     files = {
         str(file): new

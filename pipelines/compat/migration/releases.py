@@ -34,8 +34,14 @@ def check_migrated(root: Path) -> None:
             f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, "
             "or all networks are trained again."
         )
-    if has_old_graph(root):
+    if has_old_graph(root) or _ignores_own_metrics(root):
         raise VSRError(f"{root / GRAPH} is that of an earlier release: run `vsr migrate` first.")
+
+
+def _ignores_own_metrics(root: Path) -> bool:
+    """Whether dvc.yaml is that of 0.7, whose scores would not depend on the workspace's metrics."""
+    old = (root / GRAPH).is_file() and b"stages/score.json" in (root / GRAPH).read_bytes()
+    return old and b"\nmetrics:" in (root / "params.yaml").read_bytes()
 
 
 def has_old_graph(root: Path) -> bool:

@@ -11,8 +11,7 @@ from types import MappingProxyType
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from pipelines import metrics
-from pipelines.params import Params, Unpaired
+from pipelines.params import Params
 from pipelines.report.analysis import facts, tables, titles
 from pipelines.report.analysis.overview import difference
 from pipelines.report.analysis.statistics import (
@@ -27,11 +26,15 @@ from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.results import Cell, Scores
+from pipelines.support.notes import briefly as briefly
 
 QUESTION = (
     "Which video super-resolution method is best for footage with a given degradation, "
     "and what does it cost?"
 )
+
+_NOT_PERCEPTUAL = ("psnr", "ssim", "ms_ssim", "consistency", "warping_error", "tof", "flicker")
+"""Prefixes of the metrics of fidelity and of motion."""
 
 FASTER = 0.9
 """The share of the best method's time below which another is faster. Timings vary by about a tenth."""
@@ -128,6 +131,7 @@ class Answer:
                 and (own := contender.cell.timing)
                 and (own.hardware, own.threads) == (timing.hardware, timing.threads)
                 and not own.without_priors
+                and own.may_be_native == timing.may_be_native
                 and own.seconds_per_frame < FASTER * timing.seconds_per_frame
             ):
                 yield contender, contender.behind, own.seconds_per_frame / timing.seconds_per_frame
@@ -175,7 +179,8 @@ class Answer:
         if not self.margin or self.recommended is not self.best:
             return ""
         for contender, loss, _ in self._faster():
-            if loss.beyond(self.margin):
+            # One clip gives no interval, so its loss alone decides what is worth asking.
+            if loss.beyond(self.margin) or loss.clips == 1 and abs(loss.mean) > 2 * self.margin:
                 continue
             if count := clips_to_decide(loss, self.margin):
                 needed = f"About {count} clips instead of {loss.clips}"
@@ -300,21 +305,28 @@ def _from(other: Scores | None, scores: Scores, metric: Heading) -> Difference |
 def by_metric(params: Params, cells: Sequence[Cell]) -> list[list[Answer]]:
     """Rank the methods on all tested pairs; returns one list of rankings per metric used.
 
-    The metric is PSNR, or the first no-reference metric for a pair without ground truth.
+    A pair is ranked by the first metric of each of its suites. Without one that was scored, it is
+    ranked by PSNR, or else by its first scored metric.
     """
-    pairs: dict[str, list[Pair]] = {"psnr": []}
+    pairs: dict[str, list[Pair]] = {suite.metrics[0]: [] for suite in params.suites.values()}
     for pair in tables.tested_pairs(params):
-        no_reference = [
+        scored = {
             name
-            for name in params.tests.corpora[pair.corpus].metrics
-            if not metrics.get(name).reference
+            for cell in cells
+            if cell.applicable
+            and (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
+            for name in cell.lead.metrics
+        }
+        leading = scored & {
+            suite.metrics[0]
+            for suite in params.suites.values()
+            if pair.corpus in suite.corpora and pair.degradation in suite.degradations
+        }
+        others = [
+            name for name in ("psnr", *params.tests.corpora[pair.corpus].metrics) if name in scored
         ]
-        pairs.setdefault(
-            no_reference[0]
-            if no_reference and isinstance(params.corpora[pair.corpus], Unpaired)
-            else "psnr",
-            [],
-        ).append(pair)
+        for metric in leading or others[:1]:
+            pairs.setdefault(metric, []).append(pair)
     methods = list(params.tested)
     repeated = replicates_of(params)
     return [
@@ -340,6 +352,35 @@ def caveat(found: Iterable[Answer]) -> str:
     return "This answer rests on small networks; `make benchmark` ranks pretrained ones."
 
 
+def headline(found: Sequence[Answer]) -> str:
+    """One plain sentence that names the best method on the first test pair."""
+    first = found[0]
+    doubt = ", but its lead is not significant" if first.level else ""
+    return f"{first.best.label} has the best {first.metric.label} on {first.pair.corpus} under {first.pair.degradation}{doubt}."
+
+
+def disagreements(params: Params, cells: Sequence[Cell]) -> list[str]:
+    """A sentence for each pair on which a perceptual metric prefers another method than PSNR."""
+    sentences = []
+    repeated = replicates_of(params)
+    for pair in tables.tested_pairs(params) if params.tested else ():
+        best = {
+            ranking.metric.label: ranking.best.label
+            for name in params.tests.corpora[pair.corpus].metrics
+            if name == "psnr" or not name.startswith(_NOT_PERCEPTUAL)
+            for ranking in answers([pair], [*params.tested], cells, name, None, repeated)
+        }
+        if others := [
+            f"{label} prefers {name}"
+            for label, name in best.items()
+            if name != best.get("PSNR", name)
+        ]:
+            sentences.append(
+                f"On {pair.label}, PSNR prefers {best['PSNR']}, but {briefly(others)}."
+            )
+    return sentences
+
+
 def sentence(found: Sequence[Answer]) -> str:
     """Recommend a method for the first test pair, describe the best one, and count its wins."""
     first = found[0]
@@ -363,12 +404,6 @@ def sentence(found: Sequence[Answer]) -> str:
     wins = sum(other.best.method == best.method for other in found)
     count = f"It is best on {wins} of {len(found)} pairs." if len(found) > 1 else ""
     return " ".join(filter(None, (first.advice(), f"{text}.", count, first.undecided())))
-
-
-def briefly(names: Sequence[str]) -> str:
-    """Join names as "a, b and c". More than four are shortened to "a, b, c and N more"."""
-    *first, last = names if len(names) <= 4 else (*names[:3], f"{len(names) - 3} more")
-    return f"{', '.join(first)} and {last}" if first else last
 
 
 def gained(metric: Heading, gain: Difference) -> str:
@@ -481,7 +516,6 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     corpus = f" on {corpora.pop()}" if len(corpora) == 1 else ""
     lines: list[RenderableType] = [
         Text(f"Which method is best{corpus}", style="bold"),
-        table,
         *map(Text, textwrap.wrap(legend, width)),
         *(Text(line) for text in undecided for line in textwrap.wrap(text, width)),
         *map(Text, textwrap.wrap(" ".join(caveats), width)),
@@ -489,5 +523,7 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
             Text,
             textwrap.wrap("; ".join(f"{key}: {title}" for key, title in titled.items()), width),
         ),
+        Text(""),
+        table,  # last, so that it stays on the screen
     ]
     return Group(*lines)

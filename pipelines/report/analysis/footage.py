@@ -171,7 +171,12 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
                 for cell in pair_cells
             ]
             for ranked in answer.answers(
-                [pair], suite.methods, timed, METRIC, replicates=repeated, margins=params.margins
+                [pair],
+                suite.methods,
+                timed,
+                suite.metrics[0],
+                replicates=repeated,
+                margins=params.margins,
             ):
                 reached = reproduced(pair_cells, params.recipes.get(pair.degradation, []))
                 clips = tuple(_clip(name, clip, reached) for name, clip in suite.footage.items())

@@ -105,6 +105,15 @@ SOURCES: Mapping[str, Source] = {
             "Among generative methods it has the best PSNR or SSIM in 2 of 18 cells.",
         ),
     ),
+    "iart": Source("IART's authors", "results.png in github.com/kai422/IART, at d2f7391784."),
+    "mia_vsr": Source(
+        "MIA-VSR's authors",
+        "The README of github.com/LabShuHangGU/MIA-VSR, at 2f1b6ecffe. arXiv:2401.06312.",
+    ),
+    "nanovsr": Source(
+        "Pawlicki et al., ECCV 2026",
+        "The README of github.com/filippawlicki/nanovsr, at 25accb68ea. arXiv:2607.10495.",
+    ),
     "qbasicvsr": Source(
         "Zhang et al., QBasicVSR",
         "Zhenwei Zhang, Fanhua Shang, Hongying Liu, Liang Wan, Wei Feng and Yanming Hui. "
@@ -207,7 +216,7 @@ CONVENTIONS: Mapping[str, Convention] = {
         "the second-order degradation of RealBasicVSR",
         differs="the degradation is random, and the draws of the paper are not published",
     ),
-    "real": Convention("real", "real footage without HR", differs="the footage has no HR"),
+    "real": Convention("given", "real footage without HR", differs="the footage has no HR"),
 }
 """Degradations by their name in `published.csv`, where it is empty if the paper states none."""
 
@@ -258,9 +267,9 @@ TEST_SETS: Mapping[str, TestSet] = {
     ),
     "rdg": TestSet("RDG's eight scenes", (8,), ("rdg",)),
     "reds4val": TestSet("REDS4val"),
-    "reds30": TestSet("REDS30"),
+    "reds30": TestSet("REDS30", (30,), ("reds30",)),
     "openvid30": TestSet("OpenVid30"),
-    "videolq": TestSet("VideoLQ"),
+    "videolq": TestSet("VideoLQ", (50,), ("videolq",)),
 }
 
 

@@ -2,7 +2,7 @@
 
 `published.csv` has every figure from the tables of seven papers as printed, one per line, including
 known misprints, which are marked. It also has the figures of bicubic interpolation that those
-papers lack. The report shows figures beside measured values; `comparable` says whether the two have
+papers lack, and those of the study `rivals`. The report shows figures beside measured values; `comparable` says whether the two have
 the same setting.
 """
 

@@ -10,7 +10,7 @@ from typing import Literal, get_args
 from pipelines import metrics
 from pipelines.evaluation import protocols
 from pipelines.params import Params
-from pipelines.report.papers import figures
+from pipelines.report.papers import figures, rivals
 from pipelines.report.papers.comparable import comparable, other_setting
 from pipelines.report.papers.figures import Figure
 from pipelines.results import Cell
@@ -89,8 +89,17 @@ def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | N
         reasons = other_setting(cell, protocol)
         is_comparable = not reasons
         why = "; ".join(reasons) or f"reported for the weights {cell.weights}"
+    elif cell.weights and cell.network in rivals.CHECKPOINTS:
+        reasons = [*rivals.differences(params, cell), *other_setting(cell, protocol)]
+        is_comparable = not reasons
+        why = (
+            "; ".join(reasons)
+            or "its paper's windows and tiles, and a checkpoint with the published name"
+        )
     else:
         is_comparable, why = comparable(cell, params.methods, protocol)
+    if metric in cell.sparse:
+        is_comparable, why = False, "only some frames were scored"
     if is_comparable and figure.misprint:
         is_comparable = False
         why = "the figure is a misprint"
@@ -125,7 +134,7 @@ def of_result(params: Params, cell: Cell) -> list[Verdict]:
     """Return one verdict per published figure of a result, preferring a comparable protocol."""
     by_figure: dict[tuple[str, Figure], Verdict] = {}
     for protocol in sorted(cell.protocols, key=lambda name: name != cell.lead_protocol):
-        for metric in sorted(cell.protocols[protocol].metrics.keys() & metrics.METRICS):
+        for metric in sorted(cell.protocols[protocol].metrics):
             verdict = judge(params, cell, protocol, metric)
             if verdict and (
                 (metric, verdict.figure) not in by_figure
@@ -146,7 +155,7 @@ def count(found: Sequence[Verdict]) -> str:
 
 
 def _figures(cell: Cell, protocol: str, metric: str) -> list[Figure]:
-    known = metrics.METRICS.get(metric)
+    known = metrics.METRICS.get(metric) or metrics.own.defined().get(metric)
     return [
         figure
         for figure in figures.of_result(cell, protocol, metric)

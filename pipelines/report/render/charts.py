@@ -25,6 +25,7 @@ from matplotlib.ticker import (
     NullLocator,
 )
 
+from pipelines.monitoring import Points
 from pipelines.report.analysis.families import Family
 from pipelines.report.analysis.tables import Heading, Pair, heading
 from pipelines.results import Cell
@@ -114,15 +115,20 @@ COSTS: dict[str, tuple[str, Callable[[Cell], float | None]]] = {
 
 
 def quality_against_cost(
-    pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], cost: str, name: str
+    pair: Pair,
+    cells: Sequence[Cell],
+    styles: Sequence[Series],
+    cost: str,
+    name: str,
+    quality: str = "psnr",
 ) -> Markup | None:
-    """Plot each method's PSNR against one of `COSTS`, as SVG; None if fewer than two have both.
+    """Plot each method's `quality` against one of `COSTS`, as SVG; None if fewer than two have both.
 
-    PSNR is by the pair's protocol. The cost axis is logarithmic, so a method with zero cost is
+    The metric is by the pair's protocol. The cost axis is logarithmic, so a method with zero cost is
     drawn as a horizontal line.
     """
     style_of = {series.method: series for series in styles}
-    metric = heading("psnr")
+    metric = heading(quality)
     title, read = COSTS[cost]
     values = [
         (read(cell), _mean(cell, pair.protocol, metric), style_of[cell.method]) for cell in cells
@@ -148,6 +154,7 @@ def quality_against_cost(
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: _short(value)))
         axes.xaxis.set_minor_formatter(NullFormatter())
         axes.margins(y=0.15)
+        axes.yaxis.set_inverted(metric.higher is False)
         _label(axes, title, metric)
         _name_points(figure, axes, points)
         return svg(figure, name, f"{metric.label} against {title} on {pair.label}")
@@ -228,6 +235,24 @@ def quality_over_frames(
         return svg(
             figure, name, f"{metric.label} of every frame of the clip {clip} on {pair.label}"
         )
+
+
+def validation(curves: Mapping[str, Points], styles: Sequence[Series], name: str) -> Markup | None:
+    """Plot the validation PSNR of trainings over their steps, as SVG; None without any."""
+    key = "validation/psnr"
+    lines = []
+    for series in styles:
+        points = curves.get(series.method, {})
+        if steps := sorted(step for step in points if key in points[step]):
+            lines.append((steps, [points[step][key] for step in steps], series))
+    if not lines:
+        return None
+    with style.context(["default", THEME]):
+        figure, axes = _lines(lines)
+        axes.xaxis.set_major_locator(MaxNLocator(4, steps=[1, 2, 5, 10], integer=True))
+        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: _short(value)))
+        _label(axes, "step", heading("psnr"))
+        return svg(figure, name, "Validation PSNR over the steps of each training")
 
 
 def robustness(

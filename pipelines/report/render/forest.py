@@ -22,8 +22,12 @@ _COLOURS = {claims.CONFIRMED: 3, claims.CONTRADICTED: 2}
 _ON_WHITE = {
     "currentColor": "#1d2125",
     "var(--c0)": "#666d73",
+    "var(--c1)": "#0072b2",
     "var(--c2)": "#bb4c00",
     "var(--c3)": "#00795a",
+    "var(--c4)": "#a8457f",
+    "var(--c5)": "#836700",
+    "var(--c6)": "#3d3d9e",
 }
 """The values of those colours in the page's light theme."""
 
@@ -96,7 +100,7 @@ def _panel(axes: Axes, rows: Sequence[Finding]) -> None:
 
 
 def standalone(inline: str) -> str:
-    """Turn the SVG of `plot` into a file that needs no page: fixed colours on white."""
+    """Turn a chart's SVG into a file that needs no page: fixed colours on white."""
     text = str(inline).replace('class="chart"', 'style="background: white"', 1)
     for variable, colour in _ON_WHITE.items():
         text = text.replace(variable, colour)

@@ -18,6 +18,7 @@ def markdown(content: Mapping[str, Any]) -> str:
         content["caveat"],
         content["sentence"],
         content["verdicts"] and content["verdict_count"],
+        *content["disagreements"],
         content["unrun"],
     )
     parts += [text(line) + "\n" for line in lead if line]
@@ -53,6 +54,17 @@ def markdown(content: Mapping[str, Any]) -> str:
                 else "\n"
             ),
         ]
+    for study in content["studies"]:
+        parts += [f"## What viewers prefer: {text(study.suite)}\n", text(study.summary) + "\n"]
+        if study.rates:
+            parts += [
+                grid(content["study_columns"], [[*map(text, row)] for row in study.rows()]),
+                grid(
+                    ["Metric", "Agrees with the votes"],
+                    [[*map(text, row)] for row in study.metric_rows()],
+                ),
+                content["study_method"] + "\n",
+            ]
     if content["verdicts"]:
         judged = [list(map(text, item.cells())) for item in content["verdicts"]]
         parts += [
@@ -155,6 +167,7 @@ def _costs(costs: Sequence[facts.CostRow]) -> str:
             facts.human(row.cost.gmacs if row.cost else None),
             facts.human(row.cost.gmacs_without_deform if row.cost else None),
             facts.duration(row.timing.seconds_per_frame),
+            facts.duration(row.timing.native_seconds),
             facts.human(row.timing.throughput),
             facts.duration(row.timing.delay),
             text(row.timing.place),
@@ -168,6 +181,7 @@ def _costs(costs: Sequence[facts.CostRow]) -> str:
         "GMAC per frame",
         "GMAC without deformable convolution",
         "time per frame",
+        "with native kernels",
         "frames per second, disk to disk",
         "delay",
         "on",

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from typing import Any
 from markupsafe import Markup
 
 from pipelines.evaluation import leaks
+from pipelines.monitoring import Points, curves
 from pipelines.params import Params
 from pipelines.report.analysis import (
     answer,
@@ -29,6 +31,7 @@ from pipelines.report.render import claims as claim_tables
 from pipelines.report.render.latex import latex
 from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
+from pipelines.report.viewers import preferences
 from pipelines.results import Cell, current, load
 from pipelines.support.atomic import atomic_folder
 
@@ -49,7 +52,15 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
     """
     cells = leaks.marked(load(root / "results") if cells is None else cells, params, root)
     with atomic_folder(root / "report") as out:
-        write(params, cells, out, versions(), player.read(root))
+        write(
+            params,
+            cells,
+            out,
+            versions(),
+            player.read(root),
+            preferences.studies(root, params, cells),
+            {cell.method: curves.read(root, str(cell.run_key)) for cell in current(cells)},
+        )
     return cells
 
 
@@ -91,14 +102,16 @@ def write(
     out: Path,
     versions: dict[str, str],
     preview: player.Preview | None = None,
+    studies: Sequence[preferences.Study] = (),
+    trainings: Mapping[str, Points] | None = None,
 ) -> None:
     """Write all files of the report into `out`, from the results that params.yaml names.
 
-    The files are index.html, report.md, results.csv, `latex/<suite>.tex` and those for DVC. Claims
+    The files are index.html, report.md, results.csv, `latex/`, `charts/` and those for DVC. Claims
     add claims.csv, claims.tex and claims.svg. Outdated results are listed apart, and in outdated.csv.
     Missing and inapplicable results are shown as such; results that params.yaml no longer names are
     ignored. The same inputs give the same bytes. The page begins with the `preview`, whose frames
-    are the only other files that it refers to.
+    are the only other files that it refers to. `trainings` has the curves by method.
 
     Raises:
         VSRError: the images of a result are damaged, or a suite names an unknown metric.
@@ -112,6 +125,10 @@ def write(
     cells = current(cells)
     content = _content(params, methods, cells, versions)
     content |= {
+        "studies": studies,
+        "study_columns": preferences.COLUMNS,
+        "study_method": preferences.METHOD,
+        "validations": _validation_charts(cells, trainings or {}, content["styles"]),
         "outdated": stale,
         "outdated_columns": outdated.COLUMNS,
         "outdated_count": outdated.count(stale),
@@ -136,6 +153,11 @@ def write(
         _write(out / "claims.tex", claim_tables.as_latex(content["claims"]))
     if content["forest"]:
         _write(out / "claims.svg", forest.standalone(content["forest"]))
+    groups = (content[key] for key in ("perceived", "robust", "validations"))
+    for chart in filter(None, itertools.chain([content["leading"]], *content["costly"], *groups)):
+        name = "-".join(re.findall(r"\w+", f"{chart.title} {chart.shows}".lower()))
+        (out / "charts").mkdir(exist_ok=True)
+        _write(out / "charts" / f"{name}.svg", forest.standalone(chart.chart))
     dvc_metrics.write(cells, params, out / "dvc")
 
 
@@ -158,9 +180,11 @@ def _content(
         )
         for pair in pairs
     ]
-    rankings = next(iter(answer.by_metric(params, cells)), [])
+    groups = answer.by_metric(params, cells)
+    rankings = next(iter(groups), [])
+    leading = {each.pair: each.metric for group in reversed(groups) for each in group}
     judged = verdicts.of_results(params, cells)
-    costly = _cost_charts(tested, styles)
+    costly = _cost_charts(tested, styles, leading)
     costs = facts.costs(methods, cells)
     findings = claims.findings(params, cells)
     return {
@@ -175,6 +199,9 @@ def _content(
         "clip_columns": footage.CLIP_COLUMNS,
         "distance": footage.DISTANCE,
         "answers": rankings,
+        "answer_groups": groups,
+        "headline": answer.headline(rankings) if rankings else "",
+        "disagreements": answer.disagreements(params, cells),
         "sentence": answer.sentence(rankings) if rankings else "",
         "caveat": " ".join([*leaks.sentences(cells), answer.caveat(rankings)]).strip(),
         "verdicts": judged,
@@ -282,17 +309,22 @@ def _of(pair: tables.Pair) -> dict[str, str]:
     return {"corpus": pair.corpus, "degradation": pair.degradation}
 
 
-def _cost_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[list[Chart]]:
-    """PSNR against each cost: a list of charts per cost, one chart per test pair."""
+def _cost_charts(
+    tested: Tested, styles: Sequence[charts.Series], leading: Mapping[tables.Pair, tables.Heading]
+) -> list[list[Chart]]:
+    """The `leading` metric against each cost: a list of charts per cost, one chart per test pair."""
     drawn = [
         [
             Chart(
                 pair.label,
-                f"PSNR against {label}",
+                f"{leading[pair].label} against {label}",
                 _of(pair),
-                charts.quality_against_cost(pair, cells, styles, cost, f"{cost}-{index}"),
+                charts.quality_against_cost(
+                    pair, cells, styles, cost, f"{cost}-{index}", leading[pair].name
+                ),
             )
             for index, (pair, cells) in enumerate(tested)
+            if pair in leading
         ]
         for cost, label in (
             ("seconds", "latency"),
@@ -301,6 +333,19 @@ def _cost_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[list[C
         )
     ]
     return [nonempty for group in drawn if (nonempty := _drawn(group))]
+
+
+def _validation_charts(
+    cells: Sequence[Cell], trainings: Mapping[str, Points], styles: Sequence[charts.Series]
+) -> list[Chart]:
+    """The validation curves, in one chart for all trainings on the same clips."""
+    groups: dict[str, dict[str, Points]] = {}
+    for cell in cells:
+        groups.setdefault(str(cell.trained_on), {})[cell.method] = trainings.get(cell.method, {})
+    return _drawn(
+        Chart(pair, "validation PSNR", {}, charts.validation(group, styles, f"validation-{index}"))
+        for index, (pair, group) in enumerate(groups.items())
+    )
 
 
 def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:

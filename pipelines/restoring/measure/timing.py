@@ -21,6 +21,8 @@ import numpy as np
 import torch
 
 from models import Network
+from models.common.registry import takes_shortcuts
+from models.native import routine
 from pipelines import networks, params
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Adaptation, Passes
@@ -76,6 +78,9 @@ def measure(
 ) -> Timing:
     """Measure a network's time per frame, throughput, delay and peak memory on a clip.
 
+    All networks run as plain PyTorch, without our kernels and memory layout. Where those apply,
+    their time is added as `native_seconds`.
+
     The process must not have restored anything before, or the peak memory comes out too low.
 
     Args:
@@ -90,9 +95,28 @@ def measure(
     Raises:
         VSRError: the network cannot be loaded, or cannot restore such frames.
     """
+    with routine.disabled():
+        timing, timed_clip, adapting = _measure_plain(checkpoint, clip, passes, device, adaptation)
+    if device != "cpu" or not routine.supported():
+        return timing
+    network = networks.load(checkpoint)
+    if not (network.needs_weights and takes_shortcuts(network)):
+        return timing
+    calls = prepare(network, timed_clip, passes, device)
+    times = frame_times(calls, device, 1)
+    if sum(times) < REPEAT_SECONDS:  # then the warm-up is not negligible
+        times = frame_times(calls, device, PASSES, REPEAT_SECONDS / 4)
+    return timing.model_copy(update={"native_seconds": float(np.median(times)) + adapting})
+
+
+def _measure_plain(
+    checkpoint: Path, clip: Footage, passes: Passes, device: str, adaptation: Adaptation | None
+) -> tuple[Timing, Footage, float]:
+    """The timing, the part of the clip that was timed, and the seconds of adaptation per frame."""
     gc.collect()
     memory = PeakMemory(device)
     network = networks.load(checkpoint)
+    network.allows_shortcuts = False
     whole_pass = pass_length(network, clip, passes)
     adapted_frames = network.output_frames(len(clip.frames))
     clip = _shortened(network, clip, passes, device)
@@ -127,7 +151,7 @@ def measure(
         for rank, min_samples in SAMPLES.items()
     )
     frames_waited = delay_frames(network, whole_pass)
-    return Timing(
+    timing = Timing(
         seconds_per_frame=per_frame,
         seconds_p95=p95,
         seconds_p99=p99,
@@ -151,7 +175,9 @@ def measure(
         window=window,
         lr=clip.lr,
         disturbed=disturbed,
+        engine="pytorch",
     )
+    return timing, clip, adaptation_seconds
 
 
 def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale: int) -> Timing:
@@ -171,7 +197,14 @@ def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale
         count += len(list(islice(priors, batch)))
     seconds = (time.perf_counter() - began) / count / time_scale
     times = timing.model_dump(
-        include={"seconds_per_frame", "seconds_p95", "seconds_p99", "seconds_max", "delay"}
+        include={
+            "seconds_per_frame",
+            "seconds_p95",
+            "seconds_p99",
+            "seconds_max",
+            "delay",
+            "native_seconds",
+        }
     )
     longer = {name: value + seconds for name, value in times.items() if value is not None}
     throughput = timing.throughput and 1 / (1 / timing.throughput + seconds)

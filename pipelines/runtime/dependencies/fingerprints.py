@@ -30,6 +30,9 @@ NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "p
 RECIPES, PROFILES = FOLDER / "recipes", FOLDER / "profiles"
 """Folders with the fingerprints of the degradation steps that each recipe or profile uses."""
 
+METRIC = "metrics."
+"""The prefix of a workspace's own metric in a fingerprint of `scoring`."""
+
 _ANALYSES = Path(".vsr/syntax.json")
 _LOCK = Path(".vsr/fingerprints.lock")
 _checked: dict[Path, tuple[dict[Path, bytes], dict[str, str]]] = {}
@@ -38,6 +41,12 @@ _checked: dict[Path, tuple[dict[Path, bytes], dict[str, str]]] = {}
 def is_fingerprint(path: Path) -> bool:
     """Whether a path, relative to the workspace, is that of a fingerprint."""
     return path == PARALLAX or path.parent in (NETWORKS, STAGES, RECIPES, PROFILES)
+
+
+def scoring(loaded: params.Params, corpus: str) -> str:
+    """The name of the fingerprint of `score` on a corpus, which covers the user's metrics there."""
+    has_own = loaded.metrics.keys() & loaded.tests.corpora[corpus].metrics
+    return f"score@{corpus}" if has_own else "score"
 
 
 def recall(root: Path) -> None:
@@ -98,20 +107,40 @@ def _has_file(network: str, root: Path) -> bool:
 
 
 def _declared(path: Path, root: Path) -> dict[str, str] | None:
-    """The fingerprint of a network whose class a profile names; None for any other path.
+    """The fingerprint of a network whose class a profile names, or `_with_metrics`; else None.
 
     It covers the adapter, and either the class's file with the files that it imports, or all of its
     installed package.
     """
+    if path.parent == STAGES and "@" in path.stem:
+        return _with_metrics(path.stem.partition("@")[2], root)
     if path.parent != NETWORKS or _has_file(path.stem, root):
         return None
     if (reference := _classes(root).get(path.stem)) is None:
         return None
-    place, _ = user_code.split(reference)
     fingerprint = _hashed(code_deps.of_network("backbones.adapter", checkout.CODE), root)
     # DVC tracks only a profile's own keys, but it may use the `network` of the first.
     first, *_ = inheritance.networks_of(root / params.FILES["methods"], path.stem)
     fingerprint[params.FILES["methods"].as_posix()] = first.model_dump_json(include={"network"})
+    return fingerprint | _of_user_code(reference, root)
+
+
+def _with_metrics(corpus: str, root: Path) -> dict[str, str]:
+    loaded = params.load(root / "params.yaml")
+    if corpus not in loaded.tests.corpora:
+        raise FileNotFoundError(f"{root} does not test {corpus}")
+    fingerprint = _cached(STAGES / "score.json", root)
+    for name in sorted(loaded.metrics.keys() & loaded.tests.corpora[corpus].metrics):
+        metric = loaded.metrics[name]
+        text = metric.model_dump_json(exclude={"label", "decimals", "better"})
+        code = _encoded(_of_user_code(metric.code, root))
+        fingerprint[METRIC + name] = hashlib.sha256(text.encode() + code).hexdigest()
+    return fingerprint
+
+
+def _of_user_code(reference: str, root: Path) -> dict[str, str]:
+    place, _ = user_code.split(reference)
+    fingerprint = {}
     with suppress(VSRError):  # a missing or broken file stops only the stages that import it
         if file := user_code.file_of(place, root):
             for module, source in sorted(user_code.Repository(file).files.items()):
@@ -298,6 +327,9 @@ def _paths(root: Path) -> Iterator[Path]:
                 "give it and its network another name."
             )
     yield PARALLAX
+    if (root / params.FILES["methods"]).is_file():
+        loaded = params.load(root / "params.yaml")
+        yield from (STAGES / f"{scoring(loaded, name)}.json" for name in loaded.tests.corpora)
     stages = checkout.CODE / "stages"
     yield from (STAGES / f"{name}.json" for name in _modules(stages))
     for package in sorted(file.parent for file in stages.glob("*/__init__.py")):

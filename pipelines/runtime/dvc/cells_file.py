@@ -19,6 +19,7 @@ import filelock
 
 from pipelines.params import Params
 from pipelines.params.cells import Selection, select
+from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import merging, sources
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.support import atomic
@@ -127,7 +128,14 @@ def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[s
     for method, corpus, degradation in selection.cells:
         stage = loaded.stage("score", method, corpus, degradation)
         options = " --frames discard" if loaded.tests.corpora[corpus].keep_frames is False else ""
-        add(stage, method=method, corpus=corpus, degradation=degradation, options=options)
+        add(
+            stage,
+            method=method,
+            corpus=corpus,
+            degradation=degradation,
+            options=options,
+            code=fingerprints.scoring(loaded, corpus),
+        )
     for method, corpus in selection.measured:
         stage = loaded.stage("measure", method, corpus)
         add(stage, method=method, corpus=corpus, options=_scales(loaded, method, corpus))

@@ -30,6 +30,7 @@ SUMMARY_SECONDS = 60.0
 CACHED = " is cached - skipping run"
 """DVC's message when it restores a stage from its run cache. Such a run is not timed."""
 _PROGRESS = re.compile(r"(?:^|: )(?:step )?(\d+)/(\d+)(?: clips,|  loss)")
+_PACE = re.compile(r"step \d+/(\d+)  loss .* ([\d.]+) steps/s")
 _TIME_LEFT = re.compile(r"  (\d+):(\d\d) left$")
 
 
@@ -49,6 +50,7 @@ class RunningStage:
         ends: when it ends by its own estimate.
         last_line: the last line that it printed.
         reused: whether it took finished work, so that its time says nothing about the next run.
+        stepping: the seconds of all steps of a training, at its last speed.
     """
 
     began: float
@@ -56,6 +58,7 @@ class RunningStage:
     ends: float | None = None
     last_line: str = ""
     reused: bool = False
+    stepping: float | None = None
 
     def update(self, line: str, now: float) -> None:
         """Record an output line, and the progress and remaining time that it reports, if any."""
@@ -63,6 +66,8 @@ class RunningStage:
         self.reused |= line.startswith("reused ")
         if (progress := progress_of(line)) is not None:
             self.progress = progress
+        if (pace := _PACE.search(line)) and float(pace[2]):
+            self.stepping = int(pace[1]) / float(pace[2])
         if left := _TIME_LEFT.search(line):
             self.ends = now + 60 * int(left[1]) + int(left[2])
 
@@ -144,7 +149,7 @@ class LineDisplay:
             row = self._running[stage]
             seconds = self._clock() - row.began
             if succeeded and CACHED not in row.last_line and not row.reused:
-                self._times.record(stage, seconds)
+                self._times.record(stage, seconds, row.stepping)
                 # The new duration also changes the estimates for other stages of this kind.
                 self._expected = self._times.expected(self._todo)
             if not succeeded:

@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines import params
+from pipelines.runtime.dependencies import named_files
 from pipelines.support import user_code
 from pipelines.support.errors import VSRError
 
@@ -61,7 +62,7 @@ def prepare(root: Path, environment: Mapping[str, str]) -> None:
 
 def link_paths(root: Path) -> None:
     """Make the relative paths of params.yaml resolve from a copy of a workspace; see `prepare`."""
-    inside = []
+    inside = named_files.find(original(root))
     for key, text in _paths(params.load(root / "params.yaml")):
         path = Path(os.path.normpath(text))
         if path.is_absolute() or not path.name or not os.path.exists(original(root) / path):
@@ -107,7 +108,7 @@ def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
     """Yield (dotted key, value) for each value of params.yaml that may be a relative path."""
     for name, corpus in loaded.corpora.items():
         yield f"corpora.{name}.source", corpus.source
-    for place in ("priors", "starts", "baselines"):
+    for place in ("priors", "starts", "baselines", "metrics"):
         for name, entry in getattr(loaded, place).items():
             if weights := getattr(entry, "weights", None):
                 yield f"{place}.{name}.weights", weights

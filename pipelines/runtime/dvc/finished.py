@@ -1,7 +1,7 @@
 """Takes finished work from DVC's cache, when DVC reruns a stage for something that it never reads.
 
-A training is reused under another name, and beside other test clips. Clip stores are reused clip
-by clip. `history.py` compares the inputs.
+A training is reused under another name, and beside other test clips. Clip stores and scores are
+reused clip by clip. `history.py` compares the inputs.
 """
 
 from __future__ import annotations
@@ -10,7 +10,9 @@ import json
 import logging
 import tempfile
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +25,6 @@ from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.dvc.lockfile import Entry
 from pipelines.runtime.ray import devices_used
 from pipelines.support import settings
-from pipelines.support.errors import VSRError
 from pipelines.training.saved_network import RECORD, WEIGHTS, Record
 
 log = logging.getLogger(__name__)
@@ -50,7 +51,7 @@ def find_training(stage: Stage, history: History | None = None) -> Training | No
         VSRError: the remote may have such a training, and fails.
     """
     history = history or History(stage.root, pull=True)
-    for entry in _candidates(stage, history):
+    for entry in candidates(stage, history):
         if _recipe(entry.get("params", {})) != _recipe(stage.params):
             continue
         stores = history.changed_stores(lockfile.hashes(entry, "deps"), stage.hashes)
@@ -71,7 +72,7 @@ def reuse_clips(stage: Stage, clips: Collection[str], folder: Path) -> None:
     history = History(stage.root, pull=False)
     keys = [key for values in stage.params.values() for key in values]
     reused = 0
-    for entry in _candidates(stage, history, *keys):
+    for entry in candidates(stage, history, *keys):
         if entry.get("params", {}) != stage.params:
             continue
         stores = history.changed_stores(lockfile.hashes(entry, "deps"), stage.hashes)
@@ -84,37 +85,86 @@ def reuse_clips(stage: Stage, clips: Collection[str], folder: Path) -> None:
             and not writer.is_finished(folder, clip)
             and clip in (history.rows(_output(entry)) or ())
         ]
-        reused += _extract(history, _output(entry), same, folder) if same else 0
+        reused += len(extract(history, _output(entry), same, folder))
         if reused == len(clips):
             break
+    announce(reused, len(clips))
+
+
+def announce(reused: int, clips: int) -> None:
+    """Say how many clips were reused, if any."""
     if reused:
-        log.info("reused %d of %d clips from earlier runs", reused, len(clips))
+        log.info("reused %d of %d clips from earlier runs", reused, clips)
 
 
-def _extract(history: History, output: str, clips: list[str], folder: Path) -> int:
-    """Copy clips out of a store in the cache, and return how many of them were whole."""
-    files = history.files(output)
-    count = 0
-    with tempfile.TemporaryDirectory() as links:
-        for name, md5 in files.items():
-            Path(links, name).symlink_to(history.cache.path(md5))
+def earlier_scores(
+    stage: Stage, clips: Collection[str]
+) -> Iterator[tuple[Path, list[str], set[str]]]:
+    """Yield the results that scored some of these clips on the same frames, with the same code.
+
+    Each comes as its folder, those clips, and the workspace's metrics that were edited since.
+    """
+    history = History(stage.root, pull=False)
+
+    def divide(deps: Mapping[str, str]) -> tuple[str, dict[str, str]]:
+        """A stage's own fingerprint, and its other dependencies."""
+        own = next((path for path in deps if Path(path).parent == fingerprints.STAGES), "")
+        return own, {path: md5 for path, md5 in deps.items() if path != own}
+
+    own, inputs = divide(stage.hashes)
+    code = json.loads((stage.root / own).read_bytes())
+    for entry in candidates(replace(stage, hashes=inputs), history, "stages.score"):
+        old_own, old_inputs = divide(deps := lockfile.hashes(entry, "deps"))
+        stores = history.changed_stores(old_inputs, inputs)
+        if stores is None:
+            continue
+        # A store without frames has no rows, and says nothing about them.
+        same = [
+            clip
+            for clip in clips
+            if all(clip in new and old.get(clip) == new[clip] for old, new in stores)
+        ]
+        if not same or not history.cache.check(deps[old_own]):
+            continue
+        old_code = json.loads(history.cache.path(deps[old_own]).read_bytes())
+        edited = {key for key, _ in old_code.items() ^ code.items()}
+        if all(
+            key.startswith(fingerprints.METRIC) for key in edited
+        ) and history.cache.fetch_output(_output(entry)):
+            with _linked(history, _output(entry)) as folder:
+                yield folder, same, {key.removeprefix(fingerprints.METRIC) for key in edited}
+
+
+def extract(history: History, output: str, clips: Collection[str], folder: Path) -> set[str]:
+    """Copy clips out of a store in the cache, and return those that were whole."""
+    if not clips:
+        return set()
+    copied = set()
+    with _linked(history, output) as links:
         store = Store(links)
-        lost = set()
-        for clip in map(store.clip, clips):
-            try:
-                if clip.file not in lost:
-                    store.extract(clip.name, folder)
-                    count += 1
-            except VSRError:
-                lost.add(clip.file)
-                history.cache.check(files[clip.file])  # reports and removes a damaged one
-    if count and (devices := store.about.get("device")):
+        wanted = set(clips)
+        for file, inside in groupby(
+            (clip for clip in store.clips.values() if clip.name in wanted), lambda clip: clip.file
+        ):
+            if history.cache.check(history.files(output)[file]):  # it removes a damaged one
+                copied |= writer.extract(links / file, inside, folder)
+    if copied and (devices := store.about.get("device")):
         for device in devices.split("+"):
             devices_used.note(folder.parent, device)
-    return count
+    return copied
 
 
-def _candidates(stage: Stage, history: History, *words: str) -> Iterator[Entry]:
+@contextmanager
+def _linked(history: History, output: str) -> Iterator[Path]:
+    """Yield a temporary folder with links to the files of an output in the cache."""
+    with tempfile.TemporaryDirectory() as links:
+        for name, md5 in history.files(output).items():
+            Path(links, name).parent.mkdir(parents=True, exist_ok=True)
+            Path(links, name).symlink_to(history.cache.path(md5))
+        yield Path(links)
+
+
+def candidates(stage: Stage, history: History, *words: str) -> Iterator[Entry]:
     """The finished runs with a stage's code; none if it is forced, or timed by a trial."""
     if not (settings.FORCED.get() or settings.TRIAL.get()):
         code = (

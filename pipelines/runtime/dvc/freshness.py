@@ -5,7 +5,6 @@ A result is followed through dvc.lock to all that it was made from. No frames or
 
 from __future__ import annotations
 
-import hashlib
 import json
 import logging
 from collections import defaultdict
@@ -23,6 +22,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, integrity, lineage, lockfile, sources
 from pipelines.runtime.dvc.cache import Cache, has_md5
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.support import digests
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 
@@ -46,9 +46,13 @@ def load_results(root: Path) -> list[Cell]:
 
 def current_results(root: Path, loaded: params.Params) -> list[Cell]:
     """The results of `load_results` that may be ranked. A warning names each of the others."""
+    return without_outdated(load_results(root), loaded)
+
+
+def without_outdated(cells: list[Cell], loaded: params.Params) -> list[Cell]:
+    """Like `current_results`, for results that are loaded."""
     from pipelines.report.analysis import outdated
 
-    cells = load_results(root)
     for line in outdated.lines(loaded, cells):
         log.warning(line)
     return results.current(cells)
@@ -109,7 +113,16 @@ class Freshness:
             before, now = ({file: {".".join(keys): lineage.effective(each)}} for each in (old, new))
             if change := next(lineage.param_changes(before, now), None):
                 return change
-        for path, md5 in lockfile.hashes(entry, "deps").items():
+        return self.code_edit(stage)
+
+    def has_its_inputs(self, stage: str) -> bool:
+        """Whether dvc.lock still has the outputs that a stage was made from."""
+        deps = lockfile.hashes(self.entries[stage], "deps").items()
+        return all(md5 in made.values() for path, md5 in deps if (made := self._makers.get(path)))
+
+    def code_edit(self, stage: str) -> str | None:
+        """Like `reason`, but only for the stage's own code."""
+        for path, md5 in lockfile.hashes(self.entries[stage], "deps").items():
             if fingerprints.is_fingerprint(Path(path)) and (
                 change := self._of_code(stage, path, md5)
             ):
@@ -139,7 +152,9 @@ class Freshness:
                 yield self._of_guide(path, md5)
             elif Path(path) == sources.checksum_file(corpus := Path(path).stem):
                 # Footage that is on another machine counts as it was ingested.
-                if (checksum := self._checksum(corpus)) and _md5(sources.content(checksum)) != md5:
+                if (checksum := self._checksum(corpus)) and digests.md5(
+                    sources.content(checksum)
+                ) != md5:
                     yield f"the footage in {self._loaded.corpora[corpus].source} changed"
             elif self._makers.get(path):
                 yield self._of_output(path, md5)
@@ -164,7 +179,7 @@ class Freshness:
             if not (self._root / prior).is_dir():  # it was not fetched
                 guide = self._loaded.stage("guide", method)
                 return self.edit(guide) if guide in self.entries else None
-        same = _md5(guides.content(self._root, self._loaded, method, *pair)) == md5
+        same = digests.md5(guides.content(self._root, self._loaded, method, *pair)) == md5
         return None if same else f"the prior or the prompt of {method} changed"
 
     def _of_code(self, stage: str, path: str, md5: str) -> str | None:
@@ -172,7 +187,7 @@ class Freshness:
             content = self._fingerprint(path)
         except (FileNotFoundError, VSRError):
             return f"the code of {Path(path).stem} is missing or invalid"
-        if _md5(content) == md5:
+        if digests.md5(content) == md5:
             return None
         stored = Cache(integrity.repository(self._root), pull=False)
         if not stored.check(md5):
@@ -214,7 +229,3 @@ class Freshness:
             return None
         stage = Stage(integrity.repository(self._root), wdir=str(self._root))
         return str(Dependency(stage, path, hash_name="md5").get_hash().value)
-
-
-def _md5(content: bytes) -> str:
-    return hashlib.md5(content, usedforsecurity=False).hexdigest()

@@ -17,14 +17,15 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.history import History
 from pipelines.support import atomic
 from pipelines.support.errors import VSRError
+from pipelines.support.notes import briefly
 
 log = logging.getLogger(__name__)
 
 
 def keep_splits(
-    root: Path, name: str, corpus: Footage, drawn: Mapping[str, Split]
+    root: Path, name: str, corpus: Footage, drawn: Mapping[str, Split], record: bool = True
 ) -> dict[str, Split]:
-    """Return the split of each clip, and record those that are held out.
+    """Return the split of each clip, and `record` those that are held out.
 
     `drawn` has the splits of a first ingest. They apply again if `hold_out` has changed, or if a
     split has lost all of its clips.
@@ -33,25 +34,30 @@ def keep_splits(
         VSRError: the record is damaged, or the remote fails.
     """
     file = root / "splits" / f"{name}.json"
-    held = _recorded(file, corpus) | _ingested(root, name, corpus, pull=not file.is_file())
+    held = _recorded(file, corpus) | _ingested(
+        root, name, corpus, pull=record and not file.is_file()
+    )
     splits: dict[str, Split] = {
         clip: corpus.splits.get(clip) or held.get(clip, corpus.split) for clip in drawn
     }
-    if not held or not set(splits.values()).issuperset(corpus.hold_out or ()):
+    anew = not held or not set(splits.values()).issuperset(corpus.hold_out or ())
+    if not record:
+        return dict(drawn) if anew else splits
+    if anew:
         splits = dict(drawn)
         held = {
             clip: split
             for clip, split in drawn.items()
             if split != corpus.split and clip not in corpus.splits
         }
-        log.info("`hold_out` of %s chose %s; commit splits/%s.", name, ", ".join(held), file.name)
+        log.info("`hold_out` of %s chose %s; commit splits/%s.", name, briefly([*held]), file.name)
     elif gone := sorted(held.keys() - drawn.keys()):
         log.warning(
-            "%s has lost the held-out clips %s; no others replace them.", name, ", ".join(gone)
+            "%s has lost the held-out clips %s; no others replace them.", name, briefly(gone)
         )
     file.parent.mkdir(exist_ok=True)
-    record = {"hold_out": corpus.hold_out, "clips": held}
-    atomic.write(file, f"{json.dumps(record, indent=2, sort_keys=True)}\n".encode())
+    content = {"hold_out": corpus.hold_out, "clips": held}
+    atomic.write(file, f"{json.dumps(content, indent=2, sort_keys=True)}\n".encode())
     return splits
 
 

@@ -26,7 +26,7 @@ from pipelines.training.saved_network import RECORD
 Rows = dict[str, dict[str, Any]]
 """The rows of a manifest by clip, in order, without their places in the shards."""
 
-_STORES = ("data/hr", "data/lr", "data/truth")
+_STORES = ("data/hr", "data/lr", "data/restored", "data/truth")
 
 
 class History:

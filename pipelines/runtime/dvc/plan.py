@@ -43,15 +43,18 @@ class Times:
         self.reused: set[str] = set()
         self._seconds = _numbers(path)
         self._past_work = _numbers(path.with_suffix(".work.json"))
+        self._overhead = _numbers(path.with_suffix(".overhead.json"))
 
-    def record(self, stage: str, seconds: float) -> None:
-        """Store how long a stage took."""
+    def record(self, stage: str, seconds: float, working: float | None = None) -> None:
+        """Store how long a stage took. If `working` is given, only those seconds grow with its work."""
         self._seconds[stage] = round(seconds, 1)
         self._path.parent.mkdir(exist_ok=True)
         write(self._path, f"{json.dumps(self._seconds, indent=0, sort_keys=True)}\n".encode())
         if stage in self._work:
             self._past_work[stage] = self._work[stage]
             write(self._path.with_suffix(".work.json"), json.dumps(self._past_work).encode())
+            self._overhead[stage] = max(0.0, seconds - (working or seconds))
+            write(self._path.with_suffix(".overhead.json"), json.dumps(self._overhead).encode())
 
     def expected(self, stages: Iterable[str]) -> dict[str, float]:
         """Estimate each stage's seconds from its last run, else from the median of its kind.
@@ -82,7 +85,8 @@ class Times:
     def _scaled(self, earlier: str, stage: str) -> float:
         """The recorded seconds of `earlier`, scaled to the work of `stage` if that is known."""
         known = stage in self._work and self._past_work.get(earlier)
-        return self._seconds[earlier] * (
+        overhead = min(self._overhead.get(earlier, 0.0), self._seconds[earlier])
+        return overhead + (self._seconds[earlier] - overhead) * (
             self._work[stage] / self._past_work[earlier] if known else 1
         )
 

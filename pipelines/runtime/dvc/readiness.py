@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterable, Mapping
+from functools import partial
 
 from pipelines import params, weights
 from pipelines.degradations.draw import all_steps
@@ -118,16 +119,19 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             step.check()
         return
     # Imported here, because they import torch.
-    from models.common import registry
-    from pipelines import networks
+    from pipelines import metrics, networks
     from pipelines.evaluation import score
+    from pipelines.runtime import placement
     from pipelines.training import preflight
     from pipelines.weights import pretrained
 
     if group == "priors":
         weights.provenance(loaded.priors[name])
     elif group == "experiments":
-        preflight.check(loaded, name)
+        if placement.is_foreign(loaded.experiments[name].method):
+            placement.on_worker(partial(preflight.check, loaded, name), reserve=True)
+        else:
+            preflight.check(loaded, name)
     elif group == "tests.corpora":
         split = loaded.tests.corpora[name].split
         splits = params.splits(loaded.corpora[name])
@@ -136,15 +140,18 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
                 f"the corpus has no clips in the split {split!r}: "
                 f"set `split` to {' or '.join(sorted(splits))}."
             )
-        score.available(loaded.tests.corpora[name].metrics, None)
+        test = loaded.tests.corpora[name]
+        left_out = score.unavailable(test.optional or ())
+        measured, _ = score.available([each for each in test.metrics if each not in left_out], None)
+        if own := [each for each in measured if each in loaded.metrics]:
+            placement.on_worker(lambda: all(metrics.get(each).build("cpu") for each in own))
     else:
         entry = loaded.starts[name] if group == "starts" else loaded.baselines[name]
-        try:
-            registry.network_class(
-                entry.network if isinstance(entry, params.Start) else entry.method
-            )
-        except ValueError as error:
-            raise VSRError(str(error)) from error
+        method = entry.network if isinstance(entry, params.Start) else entry.method
+        if placement.is_foreign(method):
+            placement.on_worker(partial(networks.check_importable, method))
+        else:
+            networks.check_importable(method)
         if isinstance(entry, params.Start) and entry.network == PIPELINE:
             networks.create(PIPELINE, **entry.options)
             pretrained.of_start(entry)
@@ -152,7 +159,7 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             path = weights.checkpoint(entry.weights, entry.sha256)
             if isinstance(entry, params.Baseline) and weights.is_path(entry.weights):
                 profile = loaded.methods[entry.method][entry.profile]
-                networks.load_as(path, entry.method, profile.arguments)
+                placement.on_worker(lambda: networks.load_as(path, method, profile.arguments).name)
 
 
 if __name__ == "__main__":

@@ -1,18 +1,27 @@
-"""Makes DVC run the stage `report` for two causes that are none of its dependencies.
+"""Makes DVC run the stage `report` for causes that cannot be among its dependencies.
 
-A result can become outdated, or current again, without a change of its bytes. And the stage brings
-MLflow up to date, whose store may be a new one.
+A result can become outdated, or current again, without a change of its bytes. The folder `votes`
+need not exist. And the stage brings MLflow up to date, whose store may be new or have lost runs.
 """
 
 from __future__ import annotations
 
+import json
+import logging
 import os
+import sqlite3
+import time
+from collections.abc import Collection
+from contextlib import closing, suppress
 from pathlib import Path
 
 from pipelines.support import atomic, digests
+from pipelines.support.checkout import PROJECT, VOTES
+from pipelines.support.errors import VSRError
 
-_MIRRORED = Path(".vsr", "mirrored")
-"""Identifies the MLflow store that the stage last wrote to."""
+log = logging.getLogger(__name__)
+
+_STATE = Path(".vsr", "reported.json")
 
 
 def invalidate(root: Path) -> None:
@@ -21,20 +30,58 @@ def invalidate(root: Path) -> None:
         (root / "report" / "stale").touch()
 
 
-def refresh(root: Path) -> None:
-    """`invalidate` a report that has outdated results, or that went to another MLflow store."""
-    mirrored = root / _MIRRORED
-    moved = mirrored.is_file() and mirrored.read_text() != _store(root)
-    if moved or (root / "report" / "outdated.csv").is_file():
+def refresh(root: Path, pulled_too: bool = False) -> None:
+    """`invalidate` a report that has outdated results or other votes, or whose runs MLflow lacks.
+
+    With `pulled_too`, a report that was made elsewhere counts as lacking in MLflow.
+    """
+    state = {}
+    with suppress(OSError, ValueError):
+        state = json.loads((root / _STATE).read_bytes())
+    has_runs = _has_runs(root, state.get("runs", []))
+    changed = state["inputs"] != inputs(root) if state else pulled_too or (root / VOTES).is_dir()
+    if changed or not has_runs or (root / "report" / "outdated.csv").is_file():
         invalidate(root)
 
 
-def note_mirrored(root: Path) -> None:
-    """Record that today's MLflow store has the workspace's results."""
-    atomic.write(root / _MIRRORED, _store(root).encode())
+def inputs(root: Path) -> dict[str, str]:
+    """The digests of the votes and of the project's name."""
+    files = [*digests.files_below(root / VOTES), *root.glob(PROJECT.name)]
+    return {str(file.relative_to(root)): digests.sha256(file) for file in files}
 
 
-def _store(root: Path) -> str:
+def note(root: Path, read: dict[str, str], runs: Collection[str]) -> None:
+    """Record the `inputs` that the report has read, and the ids of its results' MLflow runs."""
+    atomic.write(root / _STATE, json.dumps({"inputs": read, "runs": sorted(runs)}).encode())
+
+
+def _has_runs(root: Path, runs: list[str]) -> bool:
     uri = os.environ.get("MLFLOW_TRACKING_URI") or "sqlite:///mlflow.db"
-    exists = not uri.startswith("sqlite:") or (root / uri.removeprefix("sqlite:///")).is_file()
-    return digests.of_text(f"{uri.rpartition('@')[2]} {exists}")  # without credentials
+    if uri.startswith("sqlite:///"):
+        return _runs_in(root / uri.removeprefix("sqlite:///")).issuperset(runs)
+    from pipelines.runtime.tracking import runs as tracked_runs
+
+    try:
+        return not runs or tracked_runs.all_exist(runs)
+    except VSRError as error:
+        log.warning("MLflow may lack results: %s", error)
+        return True
+
+
+def _runs_in(file: Path) -> set[str]:
+    """Read the runs of a SQLite store without MLflow's slow import; set a damaged store aside."""
+    if not file.is_file():
+        return set()
+    with closing(sqlite3.connect(file, timeout=60)) as database:
+        try:
+            if database.execute("PRAGMA quick_check(1)").fetchone() == ("ok",):
+                query = "SELECT run_uuid FROM runs WHERE lifecycle_stage = 'active'"
+                return {run for (run,) in database.execute(query)}
+        except sqlite3.DatabaseError as error:
+            if error.sqlite_errorname not in ("SQLITE_CORRUPT", "SQLITE_NOTADB"):
+                return set()  # the stage reports it
+    kept = file.rename(f"{file}.damaged-{time.strftime('%Y%m%d-%H%M%S')}")
+    log.warning(
+        "MLflow's store was damaged: it is kept as %s, and a new one gets the results.", kept
+    )
+    return set()

@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from graphlib import TopologicalSorter
 from pathlib import Path
 from queue import Empty, SimpleQueue
@@ -49,6 +49,7 @@ from pipelines.runtime.shortcuts.fork_server import (
 )
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
+from pipelines.support.patching import with_items
 from pipelines.workspace import costs
 
 DVC = "pipelines.runtime.shortcuts.dvc_command"
@@ -128,12 +129,13 @@ def repro(
         if not dry:
             lock = stack.enter_context(workspace_lock.hold(root, " ".join(["vsr repro", *targets])))
             # The fork server starts up while DVC reads the stages.
-            if not os.environ.get("RAY_ADDRESS"):
-                stack.enter_context(forked_workers())
+            if os.environ.get("RAY_ADDRESS") and not forked_python():
+                stack.enter_context(with_items(os.environ, {settings.SEND_CODE.name: "1"}))
+            stack.enter_context(forked_workers())
             preload(STAGE_MODULES)
         loaded = _refresh(root, targets)
         if not dry:
-            report_state.refresh(root)
+            report_state.refresh(root, pulled_too=loaded is not None)
         graph, todo, reported, has_remote, missing = _selected(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
@@ -231,12 +233,10 @@ def _record_sources(root: Path, loaded: params.Params, stages: Iterable[str]) ->
 
 def _room(loaded: params.Params | None, todo: Collection[str]) -> int:
     """The number of stages that the cluster has room for at a time."""
-    import ray
-
     from pipelines.runtime.ray import cluster, sizing
 
     schedules = costs.schedules(loaded) if loaded else {}
-    with nullcontext() if ray.is_initialized() else cluster.connect():
+    with cluster.ensure_connection():
         jobs = sizing.stages_that_fit(
             each.batch for name, each in schedules.items() if name in todo
         )

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 from pipelines.params import Params
 from pipelines.priors import guides
-from pipelines.runtime.dvc import finished, lineage
+from pipelines.runtime.dvc import finished, ingested, lineage
 from pipelines.runtime.dvc.freshness import Freshness
 from pipelines.runtime.dvc.history import History
 from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.support import digests
 from pipelines.support.errors import VSRError
+from pipelines.support.notes import briefly
 from pipelines.workspace import costs
 
 
@@ -27,6 +30,26 @@ def explain(
         return [], set()
     freshness = Freshness(root)
     history = History(root, pull=False)
+
+    @cache
+    def changed_clips(stage: str) -> list[str] | None:
+        """The training clips that differ in all that a stage is made from; None if more may differ."""
+        if kind(stage) in ("code", "source"):
+            return []
+        if stage not in freshness.entries or kind(stage) == "given" and stage in todo:
+            return None
+        if kind(stage) == "ingest" and not freshness.code_edit(stage):
+            corpus = StageName(stage).key
+            with suppress(VSRError):  # the stage reports it
+                if freshness.reason(stage):
+                    return ingested.changed_training_clips(root, corpus, loaded.corpora[corpus])
+            return None if freshness.reason(stage) else []
+        # A guide depends on all corpora, but holds only a prior and a prompt.
+        if kind(stage) != "guide" and freshness.edit(stage) or not freshness.has_its_inputs(stage):
+            return None
+        found = [changed_clips(need) for need in graph[stage]]
+        return None if None in found else sorted({clip for each in found for clip in each or ()})
+
     lines, new, reused = [], [], set()
     for stage in trainings:
         name = StageName(stage).key
@@ -42,6 +65,12 @@ def explain(
             reused.add(stage)
         elif stage not in freshness.entries:
             new.append(name)
+        elif pending and (clips := changed_clips(stage)) is not None:
+            if clips:
+                lines.append(f"Will be retrained: {name} (its clips changed: {briefly(clips)}).")
+            else:
+                lines.append(f"Will be reused: {name} (none of its training clips changed).")
+                reused.add(stage)
         elif pending and not freshness.edit(stage):
             reason = freshness.reason(stage) or "its inputs are made again"
             lines.append(
@@ -65,6 +94,6 @@ def _find(root: Path, loaded: Params, name: str, history: History) -> finished.T
     hashes = dict(stage.hashes)
     for path in (path for path in hashes if path.startswith(guides.FOLDER)):
         content = guides.content(root, loaded, *guides.cell_of(path))
-        hashes[path] = hashlib.md5(content, usedforsecurity=False).hexdigest()
+        hashes[path] = digests.md5(content)
         history.unwritten[hashes[path]] = content
     return finished.find_training(replace(stage, hashes=hashes), history)

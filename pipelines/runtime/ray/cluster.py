@@ -8,20 +8,19 @@ import signal
 import socket
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, chdir, contextmanager, nullcontext, suppress
 from pathlib import Path
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any
 
 import psutil
 import ray
-from ray.exceptions import RayError, RayTaskError
+from ray.exceptions import RayError
 
 from pipelines.runtime import shortcuts
 from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray import gpus
-from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.resources import cores
 from pipelines.runtime.resources import parallel_stages as parallel_stages  # released import path
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
@@ -30,8 +29,6 @@ from pipelines.runtime.shortcuts.loopback import on_loopback
 from pipelines.support import settings
 from pipelines.support.checkout import CODE
 from pipelines.support.errors import VSRError
-
-T = TypeVar("T")
 
 _SERVICES = ("raylet", "gcs_server")
 """Processes without which a local cluster cannot work."""
@@ -65,7 +62,11 @@ def connect() -> Iterator[None]:
             "labels": {gpus.LOCAL: "1"},
         }
     )
-    code = {} if local or FORK_SERVER in os.environ else {"runtime_env": _code()}
+    code = (
+        {}
+        if local or FORK_SERVER in os.environ and not settings.SEND_CODE.get()
+        else {"runtime_env": _code()}
+    )
     with on_loopback() if local else nullcontext(), forked_workers() if local else nullcontext():
         _init(
             {
@@ -87,6 +88,11 @@ def connect() -> Iterator[None]:
             ) from error
         finally:
             ray.shutdown()
+
+
+def ensure_connection() -> AbstractContextManager[None]:
+    """`connect`, unless this process is connected already."""
+    return nullcontext() if ray.is_initialized() else connect()
 
 
 def _code() -> dict[str, object]:
@@ -258,27 +264,3 @@ def gpu_share() -> float:
     """
     share = settings.GPU_SHARE.get()
     return share if gpus.available() else 0.0
-
-
-def on_gpu(function: Callable[[], T]) -> T:
-    """Call a function in a Ray task with a GPU on the cluster at `RAY_ADDRESS`.
-
-    If there is no such cluster or it has no GPU, the function is called in this process.
-
-    Raises:
-        VSRError: see `connect` and `gpus.available`. The function's own errors pass through.
-    """
-    if os.environ.get("RAY_ADDRESS"):
-        with connect():
-            if gpus.available():
-                driver = Driver.this()
-
-                def call() -> T:
-                    driver.join()
-                    return function()
-
-                try:
-                    return ray.get(ray.remote(num_gpus=1)(call).remote())
-                except RayTaskError as error:
-                    raise error.cause from error
-    return function()

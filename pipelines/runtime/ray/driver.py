@@ -7,8 +7,11 @@ DVC remote (`dvc_remote.py`) or read them through Ray's object store, and cache 
 
 from __future__ import annotations
 
+import atexit
 import os
 import platform
+import shutil
+import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -22,8 +25,9 @@ from ray.exceptions import RayActorError, RayError, RayTaskError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines import params
+from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.dvc import integrity
-from pipelines.runtime.dvc.cache import has_md5
+from pipelines.runtime.dvc.cache import has_md5, md5_of
 from pipelines.runtime.ray import dvc_remote
 from pipelines.runtime.ray.file_cache import (
     CHUNK_BYTES,
@@ -33,7 +37,7 @@ from pipelines.runtime.ray.file_cache import (
     RemoteFiles,
     ahead,
 )
-from pipelines.support import checkout, checks, files
+from pipelines.support import atomic, checkout, checks, files, settings
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, folders
 
@@ -56,12 +60,14 @@ class Driver:
         root: the workspace; paths in params.yaml are relative to it.
         weights: the folders of published weights.
         session: the name of the stage's `checks.Session`, if this is a stage.
+        shared: whether all nodes see the same disk.
     """
 
     node: str
     root: Path
     weights: tuple[Path, ...]
     session: str | None = None
+    shared: bool = False
 
     @staticmethod
     def this() -> Driver:
@@ -70,7 +76,11 @@ class Driver:
             _server(_job(), _node())  # starts while the workers do
         weights = tuple(folder.absolute() for folder in folders())
         return Driver(
-            _node(), params.ROOT, weights, checks.current.name if checks.current else None
+            _node(),
+            params.ROOT,
+            weights,
+            checks.current.name if checks.current else None,
+            settings.SHARED_DISK.get(),
         )
 
     @property
@@ -82,7 +92,7 @@ class Driver:
         """Set up this worker process to use the driver's workspace, weights and user networks."""
         if self.session:
             checks.join(checks.Session(self.session, self.repair))
-        if not self.here:
+        if not (self.here or self.shared):
             files.use_remote(_DriverFiles(self, Cache.of_this_node()))
         elif self.session:  # a user's network may open files by relative paths
             os.chdir(self.root)
@@ -120,6 +130,21 @@ class Driver:
         for call in ahead(calls, _MAX_CHUNKS):
             yield self._result(call)
 
+    def write(self, source: Path, target: Path) -> None:
+        """Copy a file to the driver's node in chunks, so that it never has to hold the whole file.
+
+        Raises like `read`.
+        """
+        starts = range(0, source.stat().st_size or 1, CHUNK_BYTES)
+        calls = (
+            self._submit(_write_chunk, target, start, _read_chunk(source, start))
+            for start in starts
+        )
+        for call in ahead(calls, _MAX_CHUNKS):
+            self._result(call)
+        if not self.call(has_md5, target, md5_of(source)):
+            raise OSError(f"{target} arrived damaged")
+
     def _submit(
         self, function: Callable[..., object], *args: object, **named: object
     ) -> ray.ObjectRef:
@@ -147,6 +172,7 @@ class _DriverFiles:
     cache: Cache
     download: bool = True
     """Whether to try the DVC remote first. Becomes False once the remote fails to answer."""
+    entered: bool = False
 
     def local(self, path: Path) -> Path:
         path = Path(os.path.abspath(path))
@@ -176,6 +202,24 @@ class _DriverFiles:
 
     def head(self, path: Path, count: int) -> bytes:
         return self.driver.call(files.head, path, count)
+
+    def send(self, source: Path, target: Path, previous: Path | None = None) -> None:
+        draft = atomic.temporary_path(target, ".partial")
+        self.driver.call(files.remove, draft)
+        for file in sorted(source.iterdir()) if source.is_dir() else [source]:
+            self.driver.write(file, draft / file.relative_to(source))
+        self.driver.call(files.publish, draft, target, previous)
+
+    def enter_workspace(self) -> None:
+        if self.entered or not self.driver.session:
+            return
+        folder = Path(tempfile.mkdtemp(prefix="vsr-workspace-"))
+        atexit.register(shutil.rmtree, folder, ignore_errors=True)
+        for path in checkout.NETWORKS, *self.driver.call(named_files.find, self.driver.root):
+            (folder / path).parent.mkdir(parents=True, exist_ok=True)
+            (folder / path).symlink_to(self.local(self.driver.root / path))
+        os.chdir(folder)
+        self.entered = True
 
     def _fetch(self, path: Path, size: int) -> Iterator[bytes]:
         """Yield a file's chunks from the DVC remote, falling back to the driver's node."""
@@ -219,6 +263,14 @@ def _read_chunk(path: Path, start: int) -> bytes:
     with path.open("rb") as file:
         file.seek(start)
         return file.read(CHUNK_BYTES)
+
+
+def _write_chunk(path: Path, start: int, chunk: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.touch()
+    with path.open("r+b") as file:
+        file.seek(start)
+        file.write(chunk)
 
 
 class _Server:

@@ -30,7 +30,17 @@ _OUTAGE = re.compile(r"connection (closed|reset)|timed out|broken pipe|nccl", re
 
 
 class MoreWorkersFit(Exception):
-    """Raised after a checkpoint to stop a training, so that it resumes with more workers."""
+    """Raised after a checkpoint to stop a training, so that it resumes with `args[0]` workers."""
+
+
+class TrialStop(Exception):
+    """Raised after the first checkpoint of a trial, to show that the training resumes."""
+
+
+def is_start_timeout(failure: Exception) -> bool:
+    """Whether an attempt ended only because the cores or GPUs of its workers were not free."""
+    cause = getattr(failure, "controller_failure", None)
+    return type(cause).__name__ == "WorkerGroupStartupTimeoutError"  # Ray does not export it
 
 
 def find_dead_nodes() -> None:
@@ -64,7 +74,7 @@ def remove_reservations() -> None:
 
 
 def worker_error(error: TrainingFailedError) -> Exception:
-    """Return a worker's request to restart (`TooLarge`, `MoreWorkersFit`), else `error` itself.
+    """Return a worker's request to restart (such as `TooLarge`), else `error` itself.
 
     Raises:
         VSRError: a worker raised one, the GPU ran out of memory outside a step, or the code has a
@@ -85,7 +95,9 @@ def worker_error(error: TrainingFailedError) -> Exception:
             raise VSRError(
                 f"the training met an error in the code: {mistake(failure, str(error))}."
             ) from error
-    return next((failure for failure in failures if isinstance(failure, MoreWorkersFit)), error)
+    return next(
+        (failure for failure in failures if isinstance(failure, MoreWorkersFit | TrialStop)), error
+    )
 
 
 def last_line(error: Exception) -> str:

@@ -97,8 +97,8 @@ class Workers:
         """
         return replace(self, count=_most_workers(batch, min(self.count, self.room())))
 
-    def more_fit(self, batch: int, running: int, reserved: int = 0) -> bool:
-        """Whether a training with `running` workers could get faster by using free resources.
+    def obtainable(self, batch: int, running: int = 0, reserved: int = 0) -> int:
+        """The workers that a training with `running` ones could have without waiting; at least 1.
 
         `reserved` is the number of GPUs that it has reserved besides those of its workers.
         """
@@ -106,7 +106,7 @@ class Workers:
         more = (
             int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
         )
-        return _most_workers(batch, min(self.count, self.room(), running + more)) > running
+        return _most_workers(batch, min(self.count, self.room(), running + more))
 
 
 def _alive() -> list[dict[str, float]]:

@@ -19,6 +19,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, TypedDict, cast
@@ -26,22 +27,25 @@ from typing import Any, TypedDict, cast
 import ray
 import ray.train.torch
 import torch
-from ray.exceptions import OutOfMemoryError, RayActorError, RayTaskError
+from ray.exceptions import OutOfMemoryError, RayActorError
 from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedError
 from ray.train.torch import TorchTrainer
 
+from models.checkpoints import FROZEN
 from pipelines.monitoring import Images, Metrics, system
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule, Training
 from pipelines.runtime import shortcuts
 from pipelines.runtime.placement import may_use_gpu
-from pipelines.runtime.ray import devices_used, gpus
+from pipelines.runtime.ray import devices_used, gpus, worker_calls
 from pipelines.runtime.ray.checkpoint_copies import copying
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.failures import (
     Failures,
     MoreWorkersFit,
+    TrialStop,
     find_dead_nodes,
+    is_start_timeout,
     last_line,
     remove_reservations,
     worker_error,
@@ -57,7 +61,7 @@ from pipelines.support import numerics, settings
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.loop import Task, fit
-from pipelines.training.state import State, is_damaged, newest, packed, put, save
+from pipelines.training.state import Checkpoints, State, is_damaged, newest
 
 log = logging.getLogger(__name__)
 
@@ -96,10 +100,8 @@ def _check_gpu() -> None:
     Raises:
         VSRError: see `gpus.device_here`.
     """
-    try:
-        ray.get(ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(gpus.device_here).remote())
-    except RayTaskError as error:
-        raise error.cause from error
+    check = ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(gpus.device_here)
+    worker_calls.wait_for(check.remote(), "a free GPU")
 
 
 def run(
@@ -137,10 +139,9 @@ def run(
     folder = storage.resolve() / name
     checkpoint, final = folder / _CHECKPOINT, folder / _FINAL
     if final.is_file():
-        with final.open("rb") as file:
-            if not is_damaged(file):
-                return final
-        os.replace(final, checkpoint)  # `newest` passes over it
+        if not any(map(_is_damaged, (final, *folder.glob(FROZEN)))):
+            return final
+        os.replace(final, checkpoint)  # resuming repairs either file
     folder.mkdir(parents=True, exist_ok=True)
     microbatch = settings.TRAIN_MICROBATCH.get()
     if here := settings.IN_PROCESS.get():
@@ -172,12 +173,17 @@ def run(
     return final
 
 
+def _is_damaged(path: Path) -> bool:
+    with path.open("rb") as file:
+        return is_damaged(file)
+
+
 def _prepare_cluster(workers: Workers) -> None:
     if workers.gpu:
         _check_gpu()
     preload(TRAINING_MODULES)  # once for all workers and attempts
-    # Other stages may occupy the cores for hours, so wait for them.
-    os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
+    # Each timeout is reported, and followed by an attempt with the nodes that are then alive.
+    os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "60")
     if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
         os.environ.setdefault("RAY_TRAIN_ENABLE_PREEMPTION_WATCHER", "0")
 
@@ -196,6 +202,16 @@ def _train_on_cluster(
     failures = Failures(name, config["checkpoint"])
     while (failure := _attempt(config, running, name, storage)) is not None:
         remove_reservations()
+        if isinstance(failure, TrialStop):
+            continue
+        if is_start_timeout(failure):
+            say(
+                f"waiting for {'GPUs' if workers.gpu else 'cores'} for {running.count} workers; `ray status` shows what is in use"
+            )
+            running = workers.remaining(schedule.batch)
+            if workers.gpu or config["checkpoint"].exists():  # it grows again at a checkpoint
+                running = replace(running, count=workers.obtainable(schedule.batch))
+            continue
         if isinstance(failure, TooLarge):
             # All workers restart, because the others may be in the middle of an exchange.
             config["microbatch"] = half = math.ceil(failure.samples / 2)
@@ -209,7 +225,9 @@ def _train_on_cluster(
         if workers.gpu:
             gpus.wait_for(1, say)
         stopped = running
-        running = workers.remaining(schedule.batch)
+        # Any other GPUs may be busy for days.
+        count = failure.args[0] if isinstance(failure, MoreWorkersFit) else stopped.count
+        running = replace(workers, count=count).remaining(schedule.batch)
         failed = f"a training worker failed ({last_line(failure)})"
         reason = "more workers fit" if isinstance(failure, MoreWorkersFit) else failed
         change = (
@@ -239,7 +257,9 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
             run_config=RunConfig(
                 name=name,
                 storage_path=str(storage.resolve()),
-                failure_config=FailureConfig(max_failures=0, max_preemption_failures=0),  # type: ignore[call-arg]
+                failure_config=FailureConfig(
+                    max_failures=0, max_preemption_failures=0, controller_failure_limit=0
+                ),  # type: ignore[call-arg]
             ),
         )
     except TrainingFailedError as error:
@@ -314,16 +334,20 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
         progress.validated(step, metrics, images)
         stopwatch.validation()
 
-    def save_checkpoint(step: int, state: State) -> None:
-        if driver.here:
-            save(state, checkpoint)
-        else:
-            driver.call(put, packed(state), checkpoint)
-        may_grow = world < workers.count and step < schedule.iterations
-        if may_grow and workers.more_fit(schedule.batch, world, reserved()):
-            raise MoreWorkersFit
+    task = config["build"]()
+    frozen = partial(task.learners[0].frozen_weights, schedule.iterations)
+    checkpoints = Checkpoints(checkpoint, frozen)
+    state = newest(checkpoint, say if rank == 0 else _ignore, frozen())
+    stops = bool(config["ledger"] and driver.node and state is None)
 
-    state = driver.call(newest, checkpoint, append if rank == 0 else _ignore)
+    def save_checkpoint(step: int, state: State) -> None:
+        checkpoints.save(state)
+        if stops:
+            raise TrialStop
+        may_grow = world < workers.count and step < schedule.iterations
+        if may_grow and (count := workers.obtainable(schedule.batch, world, reserved())) > world:
+            raise MoreWorkersFit(count)
+
     if workers.gpu and rank == 0:
         say(f"training on {world} x {torch.cuda.get_device_name()}")
     if state is not None and rank == 0:
@@ -333,7 +357,7 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
         workers.count - world if config["grows"] and rank == 0 else 0
     ) as reserved:
         fit(
-            config["build"](),
+            task,
             schedule,
             rank=rank,
             world=world,
@@ -344,9 +368,11 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
             on_log=log_step if rank == 0 else None,
             on_validate=validated,
             on_checkpoint=save_checkpoint if rank == 0 else None,
-            checkpoint_at=config["checkpoint_at"],
+            checkpoint_at=0 if stops else config["checkpoint_at"],
             checkpoint_every=config["checkpoint_every"],
         )
+    if rank == 0:
+        checkpoints.save_frozen()  # a training that resumes at its end writes no checkpoint
     if config["ledger"] and rank == 0:
         devices = world if workers.gpu else world * workers.cpus
         driver.call(ledger.add, config["ledger"], stopwatch.work(devices, workers.gpu))

@@ -35,7 +35,8 @@ def request_process(arguments: list[str]) -> socket.socket | None:
         {"arguments": arguments, "environment": dict(os.environ), "folder": os.getcwd()}
     ).encode()
     try:
-        job = os.environ.get("RAY_JOB_ID", "")  # unique only within one cluster
+        # The id is unique only within one cluster. A stage of a submitted job inherits one.
+        job = "" if arguments[:1] == ["-m"] else os.environ.get("RAY_JOB_ID", "")
         server = connect(
             os.environ["VSR_FORK_SERVER"], job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
         )

@@ -16,6 +16,7 @@ import filelock
 
 from pipelines import params
 from pipelines.runtime.dvc import experiments
+from pipelines.runtime.tracking import projects
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.support.errors import VSRError
 
@@ -140,12 +141,17 @@ def experiment_id(client: MlflowClient, store: str, name: str) -> str:
     """
     from mlflow.exceptions import MlflowException
 
+    name = projects.scoped(client, name)
     experiment = client.get_experiment_by_name(name)
     if experiment is None:
         path = sqlite_file(store)
         location = _artifacts(path, name) if path else None  # a server chooses the location itself
         try:
-            return client.create_experiment(name, artifact_location=location, tags=_EXPERIMENT_TAGS)
+            return client.create_experiment(
+                name,
+                artifact_location=location,
+                tags=_EXPERIMENT_TAGS | {projects.TAG: projects.name()},
+            )
         except MlflowException:  # another client of the server may have created it meanwhile
             experiment = client.get_experiment_by_name(name)
             if experiment is None:

@@ -1,10 +1,11 @@
-"""Gives MLflow the workspace's current evaluations, and takes the others out of its views."""
+"""Gives MLflow the workspace's current runs, and takes the others out of its views."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from pipelines import results
 from pipelines.params import Params
@@ -12,57 +13,162 @@ from pipelines.results import Cell
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import experiments, lineage, lockfile
 from pipelines.runtime.dvc.history import History
-from pipelines.runtime.tracking import stage_runs
-from pipelines.runtime.tracking.stage_runs import EVALUATIONS, SUPERSEDED
+from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.tracking import curves, projects, stage_runs
+from pipelines.runtime.tracking.connection import connect, translate_errors
+from pipelines.runtime.tracking.stage_runs import EVALUATIONS, MEASUREMENTS, METHODS, SUPERSEDED
+from pipelines.support.checkout import PROJECT
+from pipelines.training import saved_network
+from pipelines.workspace import costs
 
 log = logging.getLogger(__name__)
 
+_STAGES = {
+    METHODS: ("data/trained/{name}", "{name}", ("train", "start", "adopt")),
+    EVALUATIONS: (
+        "results/{name}/{corpus}/{degradation}",
+        "{name}-{corpus}-{degradation}",
+        ("score", "score_baseline", "score_external"),
+    ),
+}
+"""For the experiments whose runs are in suites: the output, key and groups of a run's stage."""
 
-def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> None:
+
+def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list[str]:
     """Log the current results that MLflow lacks, and tag the runs of all others as superseded.
 
-    Only runs that this workspace's history knows are tagged, so those of other projects stay.
+    Only runs that this workspace's history knows are tagged, so those of colleagues stay.
 
     Args:
         report: the running stage `report`.
         cells: all results, from `freshness.load_results`.
 
+    Returns:
+        The ids of the current runs.
+
     Raises:
         VSRError: MLflow does not answer, or rejects a run.
     """
+    _announce_project()
+    history = History(report.root, pull=False)
+    # A queued experiment replaces no result.
+    shown = (
+        {cell.method for cell in cells}
+        if experiments.original(report.root) == report.root
+        else set()
+    )
+    ids = []
+    for experiment, loggers in _loggers(report, results.current(cells), loaded).items():
+        found = {
+            tags.get(tracking.RUN_KEY)
+            for tags in tracking.find_runs(experiment, "status = 'FINISHED'").values()
+        }
+        missing = [logger for key, logger in loggers.items() if key not in found and logger]
+        for logger in missing:
+            logger()
+        if missing:
+            log.info(
+                "MLflow lacked %d of the %s, and has them now",
+                len(missing),
+                experiment.partition("/")[2],
+            )
+        for run, tags in tracking.find_runs(experiment).items():
+            superseded = tags.get(SUPERSEDED) == "true"
+            if tags.get(tracking.RUN_KEY) in loggers:
+                ids.append(run.id)
+                if superseded:
+                    run.tag({SUPERSEDED: "false"})
+            elif (
+                not superseded
+                and tags.get("vsr.name") in shown
+                and _is_known(history, experiment, tags)
+            ):
+                run.tag({SUPERSEDED: "true", "vsr.suite": "none"})
+    return ids
+
+
+def _loggers(
+    report: lineage.Stage, cells: Sequence[Cell], loaded: Params
+) -> dict[str, dict[str, Callable[[], None] | None]]:
+    """By experiment and run key, the function that logs a current run, if its files are here."""
     root = report.root
-    runs = {
-        tags.get(tracking.RUN_KEY): (run, tags)
-        for run, tags in tracking.find_runs(EVALUATIONS).items()
+    stages = {
+        name: replace(report, run_key=_run_key(name, entry), hashes=lockfile.hashes(entry, "deps"))
+        for name, entry in lockfile.read(root).items()
     }
-    entries = lockfile.read(root)
-    current = set()
-    for cell in (cell for cell in results.current(cells) if cell.applicable):
-        name = loaded.stage("score", cell.method, cell.corpus, cell.degradation)
-        if name not in entries:
-            continue
-        current.add(key := _run_key(name, entries[name]))
-        if key not in runs:
-            stage = replace(report, run_key=key, hashes=lockfile.hashes(entries[name], "deps"))
-            stage_runs.scores(stage, cell, cell.folder, loaded)
-        elif runs[key][1].get(SUPERSEDED) == "true":
-            runs[key][0].tag({SUPERSEDED: "false"})
-    if added := len(current - runs.keys()):
-        log.info("MLflow lacked %d of the evaluations, and has them now", added)
-    if experiments.original(root) != root:  # a queued experiment replaces no result
-        return
-    history = History(root, pull=False)
-    shown = {(cell.method, cell.corpus, cell.degradation) for cell in cells}
-    for other, (run, tags) in runs.items():
-        keys = tuple(tags.get(f"vsr.{part}", "") for part in ("name", "corpus", "degradation"))
-        if other in current or tags.get(SUPERSEDED) == "true" or keys not in shown:
-            continue
-        if any(
-            _run_key(f"{group}@{'-'.join(keys)}", entry) == other
-            for entry in history.entries(f"results/{'/'.join(keys)}")
-            for group in ("score", "score_baseline", "score_external")
-        ):
-            run.tag({SUPERSEDED: "true", "vsr.suite": "none"})
+    records = {
+        file.parent.name: saved_network.read(file.parent)
+        for file in root.glob(f"data/trained/[!.]*/{saved_network.RECORD}")
+    }
+    loggers: dict[str, dict[str, Callable[[], None] | None]] = {
+        METHODS: {str(cell.run_key): None for cell in cells},
+        EVALUATIONS: {},
+        MEASUREMENTS: {},
+    }
+    for name in costs.schedules(loaded).keys() & stages.keys():
+        if record := records.get(StageName(name).key):
+            curves.recall(root, record["run_key"])  # for the report, too
+            loggers[METHODS][record["run_key"]] = partial(
+                _log_training, stages[name], record, loaded
+            )
+    for cell in (cell for cell in cells if cell.applicable):
+        if stage := stages.get(loaded.stage("score", cell.method, cell.corpus, cell.degradation)):
+            loggers[EVALUATIONS][stage.run_key] = partial(
+                stage_runs.scores, stage, cell, cell.folder, loaded
+            )
+        stage = stages.get(loaded.stage("measure", cell.method, cell.corpus))
+        if stage and cell.timing and (record := records.get(cell.method)):
+            loggers[MEASUREMENTS].setdefault(
+                stage.run_key,
+                partial(
+                    stage_runs.measurement,
+                    stage,
+                    record,
+                    cell.corpus,
+                    cell.cost,
+                    cell.timing,
+                    loaded,
+                ),
+            )
+    return loggers
+
+
+def _log_training(stage: lineage.Stage, record: saved_network.Record, loaded: Params) -> None:
+    points = curves.recall(stage.root, record["run_key"])
+    if not points:
+        log.warning(
+            "MLflow gets %s without curves, which only its first store has.", record["name"]
+        )
+    run = stage_runs.training(record, stage.inputs, loaded)
+    with run.working():
+        run.curves(points)
+        run.tag(stage_runs.outcome_tags(record, record["params"].get("training.iterations", 0)))
+
+
+def _is_known(history: History, experiment: str, tags: Mapping[str, str]) -> bool:
+    if experiment not in _STAGES:
+        return False
+    output, key, groups = _STAGES[experiment]
+    parts = {part: tags.get(f"vsr.{part}") for part in ("name", "corpus", "degradation")}
+    return any(
+        _run_key(f"{group}@{key.format(**parts)}", entry) == tags.get(tracking.RUN_KEY)
+        for entry in history.entries(output.format(**parts))
+        for group in groups
+    )
+
+
+def _announce_project() -> None:
+    with translate_errors(tracking.uri()):
+        client = connect(tracking.uri())
+        own, owner = projects.scoped(client, projects.DEFAULT), projects.owner(client)
+    if own != projects.DEFAULT:
+        log.info("MLflow has this project as %s/… and models:/%s.", own, own)
+    elif projects.name() == own and owner not in (None, own):
+        log.warning(
+            "MLflow's runs and aliases are shared with %s: to keep them apart, write a name into %s.",
+            owner,
+            PROJECT,
+        )
 
 
 def _run_key(name: str, entry: lockfile.Entry) -> str:

@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 from pipelines import params
+from pipelines.runtime.tracking import projects
 from pipelines.runtime.tracking.connection import (
     connect,
     preflight,
@@ -70,7 +71,8 @@ def _store(text: str) -> str:
 
 def _model_id(store: str, match: re.Match[str]) -> str:
     """The logged model behind a registered version; empty if it has none."""
-    client, name = connect(store), match["name"]
+    client = connect(store)
+    name = projects.scoped(client, match["name"])
     registered = client.get_registered_model(name)
     number = match["version"] or registered.aliases.get(match["alias"])
     if number is None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
-from pipelines.runtime.tracking import model_files
+from pipelines.runtime.tracking import model_files, projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
@@ -75,6 +75,7 @@ def register_model(
         _link_training(client, stored_run, model_id)
         client.finalize_logged_model(model_id, LoggedModelStatus.READY)
         if registered:
+            registered = projects.scoped(client, registered)
             _create_registered_model(client, registered)
             source = f"models:/{model_id}"
             version_tags = {**tags, "vsr.model.name": name}
@@ -206,6 +207,7 @@ def set_alias(registered: str, alias: str, run: Run) -> bool:
     """
     with translate_errors(run.uri):
         client = connect(run.uri)
+        registered = projects.scoped(client, registered)
         versions = client.search_model_versions(f"name = '{registered}' and run_id = '{run.id}'")
         newest = max((int(version.version) for version in versions), default=None)
         if newest is not None:
@@ -221,6 +223,7 @@ def delete_alias(store: str, registered: str, alias: str) -> None:
     """
     with translate_errors(store):
         client = connect(store)
+        registered = projects.scoped(client, registered)
         if client.search_registered_models(f"name = '{registered}'"):
             client.delete_registered_model_alias(registered, alias)
 

@@ -12,10 +12,12 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
+from pipelines.runtime.tracking import projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
     experiment_id,
+    preflight,
     translate_errors,
     unless_too_large,
     uri,
@@ -234,7 +236,7 @@ def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
     runs: dict[Run, dict[str, str]] = {}
     with translate_errors(store):
         client = connect(store)
-        stored_experiment = client.get_experiment_by_name(experiment)
+        stored_experiment = client.get_experiment_by_name(projects.scoped(client, experiment))
         token: str | None = None
         while stored_experiment and token != "":
             page = client.search_runs(
@@ -243,6 +245,19 @@ def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
             runs |= {Run(store, run.info.run_id): dict(run.data.tags) for run in page}
             token = page.token or ""
     return runs
+
+
+def all_exist(ids: Sequence[str]) -> bool:
+    """Whether the store has all these runs, undeleted. Raises `VSRError` if MLflow fails."""
+    preflight()
+    with translate_errors(uri()):
+        client = connect(uri())
+        everywhere = [each.experiment_id for each in client.search_experiments()]
+        return all(
+            len(client.search_runs(everywhere, f"run_id IN ({', '.join(map(repr, part))})"))
+            == len(part)
+            for part in (ids[first : first + 100] for first in range(0, len(ids), 100))
+        )
 
 
 def log_texts(

@@ -28,7 +28,7 @@ SUPERSEDED = "vsr.superseded"
 MAX_METRICS = 40
 """A run has fewer metrics than this; more make MLflow's tables and charts slow and unreadable."""
 
-_COSTS = 8
+_COSTS = 9
 """The number of metrics reserved for a method's cost, see `cost_metrics`."""
 
 _SAMPLES = ("lr", "restored", "truth")
@@ -142,7 +142,7 @@ def measurement(
     """
     tags = _tags(record, corpus=corpus, degradation=None)
     conditions = timing.model_dump(
-        include={"device", "hardware", "threads", "precision", "window", "frames", "fps"}
+        include={"device", "hardware", "threads", "precision", "window", "frames", "fps", "engine"}
     )
     run = tracking.Run.find_or_create(
         name=tracking.run_name(record["name"], corpus, None, params.tests.corpora),
@@ -215,6 +215,7 @@ def cost_metrics(cost: Cost | None, timing: Timing) -> dict[str, float]:
     timed = timing.model_dump(
         include={
             "seconds_per_frame",
+            "native_seconds",
             "seconds_p95",
             "seconds_p99",
             "throughput",

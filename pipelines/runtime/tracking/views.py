@@ -12,6 +12,7 @@ import time
 import zlib
 from collections.abc import Sequence
 
+from pipelines.runtime.tracking import projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
@@ -121,9 +122,11 @@ def view_addresses() -> dict[str, str]:
     """
     store = uri()
     with translate_errors(store):
+        own = projects.scoped(connect(store), f"{projects.DEFAULT}/")
         return {
             name: f"#/experiments/{experiment.experiment_id}/runs?viewStateShareKey={name}"
             "&workflowType=machine_learning"  # MLflow's default pages are for language models
             for experiment in connect(store).search_experiments()
+            if experiment.name.startswith(own)
             for name in (key.removeprefix(_TAG) for key in experiment.tags if key.startswith(_TAG))
         }

@@ -77,14 +77,17 @@ class Stopwatch:
         self._validation = 0.0
 
     def step(self) -> None:
-        self._steps = [*self._steps[-9:], self._lap()]
+        self._steps = [*self._steps[-8:], self._lap()]
 
     def validation(self) -> None:
         self._validation = self._lap()
 
     def work(self, devices: int, gpu: bool) -> Work:
-        """The median of the last ten steps, and the last validation."""
-        seconds = statistics.median(self._steps or [0.0])
+        """The mean of the last eight steps after the first, and the last validation.
+
+        A slow loader delivers four batches at a time, so most steps do not wait for it.
+        """
+        seconds = statistics.fmean(self._steps[1:] or self._steps or [0.0])
         return Work(seconds=seconds, devices=devices, gpu=gpu, validation=self._validation)
 
     def _lap(self) -> float:

@@ -69,13 +69,16 @@ def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
 def factor(root: Path, corpus: str, split: str | None = None) -> float:
     """How many times the trial's sample a corpus is, or one split of it; 1 if it has no such clips.
 
-    It counts frames, or clips for videos, whose length is unknown before they are read.
+    It counts frames, or clips for videos, whose length is unknown before they are read. Each
+    split counts by the pixels of its sample, since splits may differ in their frame size.
     """
-    whole, taken = (
-        sum(count for name, count in counts.items() if split in (None, name))
-        for counts in json.loads((root / _FOLDER / corpus).read_text())
-    )
-    return whole / taken if taken else 1.0
+    whole, taken = json.loads((root / _FOLDER / corpus).read_text())
+    pixels: Counter[str] = Counter()
+    for clip in Store(root / "data" / "hr" / corpus).clips.values():
+        if split in (None, (own := clip.attributes).split):
+            pixels[own.split] += clip.frames * own.height * own.width
+    scaled = sum(count * whole[name] / taken[name] for name, count in pixels.items())
+    return scaled / pixels.total() if pixels else 1.0
 
 
 def _chosen(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -> set[str]:

@@ -25,8 +25,8 @@ from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
 
-STEPS = 12
-"""The most steps of a training in a trial."""
+STEPS = 13
+"""The most steps of a training in a trial. It stops and resumes after the first."""
 
 
 def run(root: Path, loaded: Params, arguments: Sequence[str], jobs: int | None, pull: bool) -> None:

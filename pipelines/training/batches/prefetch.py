@@ -62,6 +62,8 @@ class Uploads:
         """
         if self._gpu is None:
             return make(), None
+        if self._device.type == "cuda":  # a new thread begins on device 0, and would use its memory
+            torch.cuda.set_device(self._stream.device)
         with self._gpu.stream(self._stream):
             return make(), self._stream.record_event()
 

@@ -13,9 +13,11 @@ import torch
 from models import Network
 from models.backbones.chunked import ChunkedNetwork
 from models.backbones.framewise import FramewiseNetwork
+from models.common import foreign
+from models.common.registry import is_foreign
 from pipelines.clips.levels import to_frame
 from pipelines.priors.kinds import KINDS
-from pipelines.support.notes import Note
+from pipelines.support.notes import Note, show
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.samplers import mirrored
 from pipelines.training.restoration import Restoration
@@ -58,6 +60,16 @@ class LongClip:
         """
         cycles = math.ceil(FRAMES / (2 * len(self.excerpt["lr"])))
         return self._worst_psnr(network, 1) - self._worst_psnr(network, cycles)
+
+    def try_loss(self, network: Network) -> float | None:
+        """Return `loss`; None, with a warning, if a user's network needs larger frames or a GPU."""
+        try:
+            return self.loss(network)
+        except Exception as error:
+            if not is_foreign(network):
+                raise
+            show([Note(f"not validated on a long clip: {foreign.explain(error)}", "warning")])
+            return None
 
     @torch.no_grad()
     def _worst_psnr(self, network: Network, cycles: int) -> float:

@@ -29,7 +29,8 @@ from pipelines.restoring import forecast
 from pipelines.restoring.clips import Restore
 from pipelines.restoring.cost import cost
 from pipelines.restoring.meta_counters import work
-from stages import guide, restore, train
+from pipelines.training import experiment
+from stages import guide, restore
 from tests.support.front_door import Vsr, error
 from tests.support.moving import black_store, picture
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
@@ -177,7 +178,7 @@ def test_the_stages_pass_the_prompt_on_and_say_what_they_need(
     lr, passes = black_store(tmp_path / "lr", 4, 4), params.Passes(window=4, overlap=1)
     assert Restore(checkpoint, lr.path, passes, prompt="a wall")._network.prompt == "a wall"
     assert (
-        train.prompted(lambda: SimpleNamespace(network=lively()), "a wall").network.prompt
+        experiment._with_prompt(lambda: SimpleNamespace(network=lively()), "a wall").network.prompt
         == "a wall"
     )
     monkeypatch.setattr(restore, "data", tmp_path.joinpath)

@@ -21,6 +21,7 @@ PUBLIC = DECLARED - {
     "VSR_FORK_SERVER",
     "VSR_REFRESHED",
     "VSR_FORCED",
+    "VSR_SEND_CODE",
     "VSR_TRIAL",
 }
 OF_SCRIPTS = {

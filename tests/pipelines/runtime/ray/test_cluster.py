@@ -77,10 +77,10 @@ ON_GPU = """
 import os, subprocess, sys
 from functools import partial
 import ray
-from pipelines.runtime.ray.cluster import on_gpu
+from pipelines.runtime.placement import on_worker
 from pipelines.runtime.shortcuts.local_ray import local_ray
 if len(sys.argv) == 1:  # a stage
-    print(on_gpu(partial(os.getenv, "CUDA_VISIBLE_DEVICES")), on_gpu(os.getpid) == os.getpid())
+    print(on_worker(partial(os.getenv, "CUDA_VISIBLE_DEVICES"), True), on_worker(os.getpid, True) == os.getpid())
 else:
     with local_ray():
         ray.init(address="local", num_cpus=1, num_gpus=int(sys.argv[1]), include_dashboard=False, log_to_driver=False)

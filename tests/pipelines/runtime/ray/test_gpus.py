@@ -163,7 +163,7 @@ def test_a_training_grows_into_the_gpus_that_it_has_reserved(
     listed(monkeypatch, {"CPU": 4}, *[{"CPU": 8, "GPU": 1}] * 2)
     monkeypatch.setattr(ray, "available_resources", lambda: {"CPU": 12})
     workers = trainer.Workers(8, 8, True)
-    assert workers.more_fit(8, 1, reserved=1) and not workers.more_fit(8, 1)
+    assert (workers.obtainable(8, 1, reserved=1), workers.obtainable(8, 1)) == (2, 1)
 
 
 def test_a_pool_asks_for_the_gpus_that_are_wanted(monkeypatch: pytest.MonkeyPatch) -> None:

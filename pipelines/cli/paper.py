@@ -1,0 +1,63 @@
+"""What a paper needs besides tables: the command `viewers`, and the figure of `report`."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import Annotated
+
+import typer
+
+from pipelines.support.errors import VSRError
+
+
+def viewers(
+    suite: Annotated[str, typer.Argument(metavar="SUITE", help="A suite of params.yaml.")],
+    clips: Annotated[int, typer.Option(min=2, help="The most clips of each test pair.")] = 12,
+    frames: Annotated[int, typer.Option(min=1, help="The most frames of each clip.")] = 50,
+    trials: Annotated[int, typer.Option(min=1, help="The most comparisons per viewer.")] = 60,
+) -> None:
+    """Write a page on which viewers compare a suite's methods blindly.
+
+    It needs no server. Put the files that the viewers save into votes/, and the report shows them.
+    """
+    from pipelines import params
+    from pipelines.report.viewers import page
+    from pipelines.runtime.dvc import freshness
+
+    root, loaded = params.workspace(), params.load()
+    cells = freshness.current_results(root, loaded)
+    index, key = page.write(root, loaded, suite, cells, clips=clips, frames=frames, trials=trials)
+    print(f"Page:   {os.path.relpath(index)} (send its folder to the viewers)")
+    print(f"Key:    {os.path.relpath(key)} (commit it, and keep it from them)")
+    print("Votes:  put their files into votes/, and run `vsr repro`")
+
+
+def write_figure(
+    suite: str, pair: str | None, clip: str | None, frame: int | None, box: str | None
+) -> None:
+    """Write `figures/<suite>.pdf` and `.png`; see `strip.draw`."""
+    from pipelines import params
+    from pipelines.report.analysis import restored, tables
+    from pipelines.report.render import strip
+    from pipelines.runtime.dvc import freshness
+    from pipelines.support import atomic
+
+    if box is not None and not re.fullmatch(r"\d+(, ?\d+){3}", box):
+        raise VSRError(
+            f"--box is {box!r}: give LEFT,TOP,WIDTH,HEIGHT in pixels, such as 64,32,96,96."
+        )
+    root, loaded = params.workspace(), params.load()
+    pairs = restored.by_pair(loaded, suite, freshness.current_results(root, loaded))
+    with_clip = (name for name, cells in pairs.items() if clip in cells[0].lead.clips)
+    pair = pair or next(with_clip, next(iter(pairs)))
+    cells = params.entry(f"pair of {suite}", pairs, pair)
+    metric = tables.heading(loaded.suites[suite].metrics[0])
+    files, caption = strip.draw(
+        root, cells, metric, clip, frame, (*map(int, box.split(",")),) if box else None
+    )
+    (root / "figures").mkdir(exist_ok=True)
+    print(f"{pair}, {caption}")
+    for suffix, content in files.items():
+        atomic.write(file := root / "figures" / f"{suite}.{suffix}", content)
+        print(os.path.relpath(file))

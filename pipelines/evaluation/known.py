@@ -1,0 +1,126 @@
+"""Collects a test pair's scores from earlier results and new work, in the order of a single pass."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import pyarrow.parquet as pq
+
+from pipelines import metrics, results
+from pipelines.evaluation.clips import ClipResult
+from pipelines.evaluation.pictures import HALLUCINATION_MAP
+from pipelines.evaluation.score import ClipScore
+
+
+class KnownScores:
+    """The scores and sample files that are known so far.
+
+    Args:
+        protocols, names: the protocols and metrics that are wanted, in order.
+        pictured: the clips that get sample files.
+    """
+
+    def __init__(
+        self, protocols: Sequence[str], names: Sequence[str], pictured: Collection[str]
+    ) -> None:
+        self._protocols = protocols
+        self._metrics = {name: metrics.get(name) for name in names}
+        self._pictured = pictured
+        self._sources: dict[str, dict[str, list[ClipScore]]] = defaultdict(dict)
+        """By clip and metric, the scores under all protocols that have it."""
+        self._pictures: dict[str, dict[str, bytes]] = {}
+        self.videos: dict[str, bytes] = {}
+
+    def add_earlier(self, folder: Path, clips: Collection[str], edited: Collection[str]) -> None:
+        """Take these clips from the result in `folder`, except the `edited` metrics.
+
+        A result does not store the parts of a metric of whole sets, nor which frames one left out.
+        """
+        result = results.read(folder)
+        if result.lead_protocol != self._protocols[0] or result.protocols.keys() != {
+            *self._protocols
+        }:
+            return
+        usable = [
+            name
+            for name, metric in self._metrics.items()
+            if name in result.lead.metrics
+            and name not in edited
+            and not metric.combine
+            and not any(note.startswith(f"{name} (") for note in result.notes)
+        ]
+        rows = defaultdict(list)
+        with pq.ParquetFile(folder / results.VALUES) as file:
+            for row in file.read().to_pylist():
+                rows[row["clip"], row["protocol"]].append(row)
+        for clip in clips:
+            scores = [
+                ClipScore(
+                    clip,
+                    name,
+                    rows[clip, name],
+                    own.metrics,
+                    {},
+                    own.frames,
+                    own.lossless,
+                    result.measured_with,
+                )
+                for name in self._protocols
+                if (own := result.protocols[name].clips.get(clip))
+            ]
+            samples = results.sample(folder, clip).glob("*") if clip in self._pictured else ()
+            files = {path.name: path.read_bytes() for path in samples}
+            if results.VIDEO in files:
+                self.videos[clip] = files.pop(results.VIDEO)
+            if scores:
+                self.add(ClipResult(clip, scores, 0, files), usable)
+
+    def add(self, scored: ClipResult, names: Sequence[str]) -> None:
+        """Take these metrics of a clip, and its sample files."""
+        self._sources[scored.clip] |= dict.fromkeys(names, scored.scores)
+        self._pictures[scored.clip] = self._pictures.get(scored.clip, {}) | scored.pictures
+
+    def missing(self, clip: str) -> tuple[str, ...]:
+        """The metrics with which a clip still has to be scored; none if all is known."""
+        known = self._sources[clip]
+        if not known:
+            return tuple(self._metrics)
+        files = self._pictures[clip]
+        lacks_map = clip in self._pictured and f"{HALLUCINATION_MAP}.png" not in files
+        names = [
+            name
+            for name, metric in self._metrics.items()
+            if name not in known or metric.degraded and lacks_map
+        ]
+        if not names and (files or clip not in self._pictured):
+            return ()
+        # A scorer computes PSNR anyway. With it, a metric that fails is left out, as among all.
+        return tuple(dict.fromkeys([*names, "psnr"]))
+
+    def result(self, clip: str, frames: int) -> ClipResult:
+        """The result of a clip whose metrics are all known."""
+        sources = self._sources[clip]
+        scores = []
+        for index, first in enumerate(next(iter(sources.values()))):
+            merged = replace(first, measured=[], values={}, set_parts={}, details={}, left_out={})
+            for name in sorted(self._metrics, key=lambda name: self._metrics[name].degraded):
+                source = sources[name][index]
+                merged.measured.extend(row for row in source.measured if row["metric"] == name)
+                for field in "values", "set_parts", "details", "left_out":
+                    if name in getattr(source, field):
+                        getattr(merged, field)[name] = getattr(source, field)[name]
+            merged.measured.sort(
+                key=lambda row: (
+                    self._metrics[row["metric"]].degraded,
+                    row["frame"] == results.WHOLE_CLIP,
+                    row["frame"],
+                )
+            )
+            scores.append(merged)
+        files = dict(self._pictures[clip])
+        if not any(metric.degraded for metric in self._metrics.values()):
+            files.pop(f"{HALLUCINATION_MAP}.png", None)
+        return ClipResult(clip, scores, frames, files)

@@ -1,0 +1,51 @@
+"""Opens the frames behind a suite's results, for figures and viewer studies."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from pipelines.clips.store import Store
+from pipelines.params import Params, entry
+from pipelines.report.analysis import tables
+from pipelines.results import DEFERRED, Cell
+from pipelines.support.errors import VSRError
+
+
+def by_pair(params: Params, suite: str, cells: Sequence[Cell]) -> dict[str, list[Cell]]:
+    """A suite's results with whole frames, by `corpus/degradation`, in the order of its methods.
+
+    Raises:
+        VSRError: there is no such suite, or it has none.
+    """
+    definition = entry("suite", params.suites, suite)
+    index = tables.find(cell for cell in cells if cell.applicable and not cell.partial)
+    found = {
+        f"{corpus}/{degradation}": own
+        for corpus in definition.corpora
+        for degradation in definition.degradations
+        if (
+            own := [
+                cell
+                for name in definition.methods
+                if (cell := index.get((name, corpus, degradation)))
+            ]
+        )
+    }
+    if not found:
+        raise VSRError(
+            f"the suite {suite} has no current results: run `vsr repro --suite {suite}`."
+        )
+    return found
+
+
+def frames(root: Path, cell: Cell) -> Store:
+    """The store of the frames that a result scored. Raises `VSRError` if they are not here."""
+    store = Store(root / cell.store)
+    if DEFERRED in store.about:
+        raise VSRError(
+            f"tests.corpora.{cell.corpus} has `keep_frames: false`: remove that, and run `vsr repro`."
+        )
+    if not store.about.get("inputs", {}).items() <= cell.inputs.items():
+        raise VSRError(f"{cell.store} has other frames than were scored: run `dvc checkout`.")
+    return store

@@ -1,0 +1,1 @@
+"""Viewer studies: the page of blind comparisons, the files of votes, and their statistics."""

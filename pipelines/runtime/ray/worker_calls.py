@@ -1,0 +1,70 @@
+"""Calls single functions on a worker's node, which has the GPUs, packages and memory of networks."""
+
+from __future__ import annotations
+
+import io
+import logging
+import sys
+from collections.abc import Callable
+from contextlib import redirect_stderr, redirect_stdout
+from typing import Any, TypeVar
+
+import ray
+from ray.exceptions import RayTaskError
+from ray.util.scheduling_strategies import In, NodeLabelSchedulingStrategy
+
+from pipelines.runtime.ray import gpus
+from pipelines.runtime.ray.driver import Driver
+from pipelines.support import logs
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+REMINDER_SECONDS = 60
+
+
+def call(function: Callable[[], T], reserve: bool) -> T:
+    """Call a function where networks run, and repeat its messages and errors here.
+
+    With `reserve` it waits for a GPU of its own. Otherwise it reserves nothing, so that it never
+    waits behind a training. Requires a connection to Ray.
+    """
+    resource = "GPU" if gpus.available() else "CPU"
+    driver = Driver.this()
+    options: dict[str, Any] = {"num_gpus": 1}
+    if not (reserve and resource == "GPU"):
+        alive = [node for node in ray.nodes() if node["Alive"]]
+        nodes = {node["NodeID"] for node in alive if node["Resources"].get(resource)}
+        if nodes == {driver.node}:
+            return function()
+        options = {"num_cpus": 1}  # which makes an autoscaler add a node
+        if nodes:
+            others = NodeLabelSchedulingStrategy({"ray.io/node-id": In(*nodes - {driver.node})})
+            options = {"num_cpus": 0, "scheduling_strategy": others}
+    # A measurement of memory needs a process that has run no network before.
+    task: Any = ray.remote(max_calls=int(reserve), **options)(_call_and_listen)
+    result, output, messages = wait_for(
+        task.remote(driver, function), f"a worker with a {resource}"
+    )
+    sys.stdout.write(output)
+    sys.stderr.write(messages)
+    return result
+
+
+def wait_for(task: ray.ObjectRef[T], what: str) -> T:
+    """Return a task's result or raise its error, with a line every minute until it ends."""
+    while not ray.wait([task], timeout=REMINDER_SECONDS)[0]:
+        log.info("waiting for %s; `ray status` shows what is in use", what)
+    try:
+        return ray.get(task)
+    except RayTaskError as error:
+        log.debug("the worker failed:\n%s", error)
+        raise error.cause from error
+
+
+def _call_and_listen(driver: Driver, function: Callable[[], T]) -> tuple[T, str, str]:
+    driver.join()
+    logs.configure()
+    with redirect_stdout(io.StringIO()) as output, redirect_stderr(io.StringIO()) as messages:
+        return function(), output.getvalue(), messages.getvalue()

@@ -1,0 +1,201 @@
+"""Turns an experiment of params.yaml into its initial network, its training task and its record."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Container, Iterator
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import cast
+
+from models import Network
+from models.common.registry import is_foreign
+from models.diffusion.prompted import Prompted
+from pipelines import networks
+from pipelines.clips.store import MANIFEST, Store
+from pipelines.params import Experiment, Params, Profile, Training
+from pipelines.params.methods import published_profile
+from pipelines.params.references import IN_STEP, NO_PRIOR
+from pipelines.restoring.prompts import tell
+from pipelines.support import files
+from pipelines.support.errors import VSRError
+from pipelines.training import saved_network
+from pipelines.training.batches.clip_sets import Cuts
+from pipelines.training.preflight import check_discriminator, rehearsal
+from pipelines.training.restoration import Restoration
+from pipelines.training.saved_network import Record
+from pipelines.training.tasks import restoration_task
+from pipelines.training.warm_start import Beginning, begin_with
+
+_OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "frozen")
+"""Record fields that an untrained experiment copies from its initial checkpoint."""
+
+
+@dataclass(frozen=True)
+class Setup:
+    """The experiment `name` in a workspace with the folder `data`. It can be sent to a worker."""
+
+    loaded: Params
+    name: str
+    data: Path
+
+    @property
+    def entry(self) -> Experiment:
+        return self.loaded.experiments[self.name]
+
+    @property
+    def profile(self) -> Profile:
+        return self.loaded.methods[self.entry.method][self.entry.profile]
+
+    @property
+    def start(self) -> Path:
+        """The folder of the initial checkpoint."""
+        return self.data / "trained" / self.entry.start
+
+    @property
+    def prior(self) -> Path | None:
+        """The store of the training clips' prior, if there is one."""
+        entry = self.entry
+        if entry.prior == NO_PRIOR or entry.degradation == IN_STEP:
+            return None
+        return self.data.joinpath("priors", entry.prior, "lr", entry.corpus, entry.degradation)
+
+    def network(self) -> Network:
+        """Create the network, with the layers and frozen parts of its initial checkpoint."""
+        return self._initialise()[0]
+
+    def _initialise(self) -> tuple[Network, Beginning]:
+        network = networks.create(self.entry.method, **self.profile.arguments)
+        return network, begin_with(network, self.start)
+
+    def plan(
+        self, training: Training, cuts: Cuts | None, cut_notes: list[str]
+    ) -> tuple[Callable[[], Restoration], Record]:
+        """Check the network, and return a function that builds its task, and its record so far.
+
+        `cuts` are the scene cuts that no sample may span.
+        """
+        entry, profile = self.entry, self.profile
+        network, beginning = self._initialise()
+        check_discriminator(network, training)
+        if is_foreign(network) and not network.frozen:
+            rehearsal.check_shapes(network, training, self._test_shapes(network.scale))
+        choices: dict[str, object] = {"start": entry.start, "profile": entry.profile}
+        for part, source in network.frozen_sources.items():
+            choices[f"pretrained.{part}"] = {"sha256": source.sha256, "licence": source.licence}
+        record: Record = {
+            "name": self.name,
+            "method": entry.method,
+            "corpus": entry.corpus,
+            "trained_on": f"{entry.corpus}/{entry.degradation}",
+            **_adaptation(profile),
+            "random": list(beginning.random),
+            "precision": training.precision,
+            "notes": [
+                *filter(None, [beginning.note]),
+                *cut_notes,
+                *_adaptation_note(profile),
+                *profile_note(self.loaded.methods[entry.method], entry),
+            ],
+            "params": saved_network.flat(
+                {**choices, **_profile_settings(profile), "training": training.model_dump()}
+            ),
+        }
+        lr = None
+        if entry.degradation != IN_STEP:
+            lr = self.data / "lr" / entry.corpus / entry.degradation
+            record["degradation"] = entry.degradation
+        elif scales := training.scales:
+            record["trained_on"] = f"{entry.corpus}/any scale ({scales.low:g} to {scales.high:g})"
+        priors = dict.fromkeys(network.priors, self.prior) if self.prior else {}
+        inputs = self.data / "hr" / entry.corpus, lr, self.start, priors, cuts
+        build = partial(restoration_task, entry.method, profile.arguments, training, *inputs)
+        if isinstance(network, Prompted):
+            guide = self.data / "guides" / self.name / entry.corpus / f"{entry.degradation}.json"
+            if prompt := json.loads(files.head(guide, -1)).get("prompt"):
+                return partial(_with_prompt, build, prompt), record | {"prompt": prompt}
+        return build, record
+
+    def _test_shapes(self, scale: float) -> Iterator[rehearsal.Shape]:
+        """Yield the shapes of the LR clips to validate and test on, as far as they are ingested."""
+        tested = [(corpus, test.split) for corpus, test in self.loaded.tests.corpora.items()]
+        for corpus, split in (self.entry.corpus, "validation"), *tested:
+            if files.local(self.data / "hr" / corpus / MANIFEST).is_file():
+                for clip in Store(self.data / "hr" / corpus).clips.values():
+                    if (hr := clip.attributes).split == split:
+                        yield clip.frames, int(hr.height / scale), int(hr.width / scale)
+
+    def adopt_start(self, run_key: str) -> None:
+        """Save an experiment that has no training, with the weights of its initial checkpoint.
+
+        The weights then run under another profile, or as a part of another network.
+        """
+        entry, profile = self.entry, self.profile
+        network, beginning = self._initialise()
+        if beginning.missing:
+            raise VSRError(
+                f"params.yaml: experiments.{self.name} is not trained, and its start {entry.start} "
+                f"has no {beginning.missing[0]}: choose another start, or a profile with a `training`."
+            )
+        source = saved_network.read(self.start)
+        inherited = {
+            key: value
+            for key, value in source.get("params", {}).items()
+            if key.startswith("training.")
+        }
+        settings = {"start": entry.start, "profile": entry.profile, **_profile_settings(profile)}
+        record: Record = {
+            "name": self.name,
+            "method": entry.method,
+            "run_key": run_key,
+            "random": [],
+            "notes": [
+                f"{entry.start} as it is",
+                *_adaptation_note(profile),
+                *source.get("notes", []),
+            ],
+            **_adaptation(profile),
+            **cast(Record, {key: value for key, value in source.items() if key in _OF_TRAINING}),
+            "params": inherited | saved_network.flat(settings),
+        }
+        saved_network.write(self.data / "trained" / self.name, network, record)
+
+
+def _with_prompt(build: Callable[[], Restoration], prompt: str) -> Restoration:
+    task = build()
+    tell(task.network, prompt, "the `prompt` of the corpus")
+    return task
+
+
+def _profile_settings(profile: Profile) -> dict[str, object]:
+    """Return a profile's settings for the network's record, omitting those that are null."""
+    return {key: value for key, value in profile.model_dump().items() if value is not None}
+
+
+def _adaptation(profile: Profile) -> Record:
+    """Return the record's `adaptation` entry; empty unless the network adapts to each clip."""
+    return {"adaptation": profile.adaptation.model_dump()} if profile.adaptation else {}
+
+
+def _adaptation_note(profile: Profile) -> list[str]:
+    """Return a note that describes the profile's per-clip adaptation; empty if it has none."""
+    settings = profile.adaptation
+    if settings is None:
+        return []
+    steps = f"{settings.steps} step{'' if settings.steps == 1 else 's'}"
+    return [
+        f"learns from every clip before it restores it: {steps} of {settings.optimiser} at "
+        f"{settings.rate:g}, kernel {settings.kernel}"
+    ]
+
+
+def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
+    """Return a note for the record if the experiment does not use the published profile."""
+    published = published_profile(profiles, experiment.corpus)
+    if published not in profiles or experiment.profile == published:
+        return []
+    return [
+        f"profile `{experiment.profile}` and not `{published}`, the published network and recipe: "
+        "not comparable to published figures"
+    ]

@@ -58,11 +58,13 @@ def ingest(arguments: Namespace) -> None:
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
     }
     scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
-    for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
+    new = []
+    for clips, stores in (hr_clips, outputs), (lr_clips, rendered):
         keys = {clip.name: ingested.key(clip) for clip in clips}
-        new = ingested.reuse(stage, keys, {folder: path for folder, (path, _) in stores.items()})
-        seconds = placement.reading(lengths([clip for clip in clips if clip.name in new]))
-        with placement.choose_placement(seconds) as place:
+        names = ingested.reuse(stage, keys, {folder: path for folder, (path, _) in stores.items()})
+        new += [clip for clip in clips if clip.name in names]
+    with placement.choose_placement(placement.reading(lengths(new))) as place:
+        for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}
             label = f"ingest {name}{suffix}"
             store_builder.build(

@@ -16,7 +16,7 @@ baselines:
       weights: weights/PSRT_REDS.pth, sha256: "00000000"}
   iart: {method: iart, profile: published, prior: none,    # kai422/IART at d2f7391784, MIT; needs basicsr and CUDA
       weights: weights/IART_REDS_BI_N16.pth, sha256: "00000000"}
-  mia_vsr: {method: mia_vsr, profile: published, prior: none,    # LabShuHangGU/MIA-VSR at 2f1b6ecffe, Apache-2.0; needs basicsr and CUDA
+  mia_vsr: {method: mia_vsr, profile: published, prior: none,    # LabShuHangGU/MIA-VSR at 2f1b6ecffe, Apache-2.0; needs basicsr, CUDA, and `torch._six` removed from archs/functions.py
       weights: weights/MIAVSR_REDS_x4.pth, sha256: "00000000"}
   realviformer: {method: realviformer, profile: published, prior: none,    # Yuehan717/RealViformer at bd5f88d05b, MIT; needs einops
       weights: weights/weights.pth, sha256: "00000000"}

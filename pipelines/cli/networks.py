@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -21,6 +22,9 @@ Scale = Annotated[
         min=1, help="Scale factor for networks that support any scale, e.g. 2.5; 4 by default."
     ),
 ]
+
+
+log = logging.getLogger(__name__)
 
 
 def card(
@@ -57,12 +61,20 @@ def card(
         )
     network = networks.restorer(networks.create(method, **recipe.arguments))
     size = sized(network, scale, None)((height, width))
-    if is_foreign(network) and network.state_dict() and not network.frozen:
+    if (
+        is_foreign(network)
+        and network.state_dict()
+        and not network.frozen
+        and (recipe.training or not profile)
+    ):
         from pipelines.support import notes
         from pipelines.training.preflight import rehearsal
 
+        log.info("trying a training step of %s; --profile without a `training` skips that", method)
         training = recipe.training or rehearsal.any_recipe(network, (frames, height, width))
         notes.show(rehearsal.rehearse(networks.duplicate(network), training))
+    if is_foreign(network):
+        log.info("counting the operations of %s", method)
     counts = cost(network, height, width, frames, size)
     memory, lines = (
         _step_memory(network, recipe)

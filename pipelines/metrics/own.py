@@ -50,7 +50,7 @@ def _metric(name: str, entry: OwnMetric, root: Path) -> Metric:
         name=name,
         label=entry.label or name,
         unit="",
-        decimals=entry.decimals,
+        decimals=4 if entry.decimals is None else entry.decimals,
         higher_is_better=entry.better == "higher",
         low=-math.inf,
         high=math.inf,

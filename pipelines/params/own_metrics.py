@@ -23,4 +23,5 @@ class OwnMetric(GivenWeights):
     options: dict[str, Any] = {}
     label: str | None = None
     """Its heading in tables; by default its name."""
-    decimals: Annotated[int, Field(ge=0, le=9)] = 4
+    decimals: Annotated[int, Field(ge=0, le=9)] | None = None
+    """The decimals shown; by default 4."""

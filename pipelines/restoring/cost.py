@@ -81,6 +81,19 @@ def _foreign_flops(
     """Return `_clip_flops`, on the meta device if the network runs there, else on its own."""
     with suppress(Exception):  # a real fault is raised again below
         return _clip_flops(network, frames, height, width, size)
+    if (
+        network.lookahead is None
+        and network.period == 1
+        and frames > (short := max(SHORT, network.min_frames) | 1)
+    ):
+        # BasicVSR++ and its successors test the values of an even clip for being mirrored.
+        with suppress(Exception):
+            twin = networks.duplicate(network).to("meta").eval()
+            base, longer = (_count(twin, each, height, width, size) for each in (short, short + 2))
+            total, deform = (
+                a + (frames - short) * (b - a) // 2 for a, b in zip(base, longer, strict=True)
+            )
+            return total, deform
     device = next((parameter.device.type for parameter in network.parameters()), "cpu")
     try:
         with sdpa_kernel(SDPBackend.MATH):  # the counter does not know the CPU's fused attention
@@ -109,6 +122,15 @@ def _clip_flops(
     the cost of long clips is extrapolated.
     """
     network = networks.duplicate(network).to(device).eval().requires_grad_(False)
+    if network.wraps_foreign and (tiles := network.options.get("tiles")):
+        wholes = frames, height, width
+        sizes, overlaps = ((*tiles[key], tiles[key][1]) for key in ("size", "overlap"))
+        count = math.prod(
+            len(range(0, w - s, s - o)) + 1 for w, s, o in zip(wholes, sizes, overlaps, strict=True)
+        )
+        length, rows, columns = map(min, wholes, sizes)
+        total, deform = _count(network, length, rows, columns, size, device)
+        return count * total, count * deform
     if network.window or network.wraps_foreign and network.causal:
         total, deform = _count(network, network.window or 1, height, width, size, device)
         return frames * total, frames * deform

@@ -70,7 +70,7 @@ def choose_placement(
         return
     threshold = settings.SMALL_SECONDS.get()
     small = seconds is not None and seconds < threshold
-    if seconds == 0 and not network or small and _is_local() and not (network and may_use_gpu()):
+    if small and _is_local() and not (network and may_use_gpu()):
         yield _noted(Place("cpu", 0.0, here=True), work)
         return
     from pipelines.runtime.ray import cluster  # Ray takes a second to import

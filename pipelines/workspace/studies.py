@@ -191,7 +191,7 @@ def recipes(root: Path, names: Iterable[str]) -> dict[Path, str]:
             added = own.read_text(encoding="utf-8")
             for method in yaml.load(added, yaml.CSafeLoader):
                 if method not in yaml_files.read(root / file):
-                    text = f"{text.rstrip()}\n\n{yaml_editor.entry_of(added, [method])}"
+                    text = f"{text.rstrip()}\n\n{yaml_editor.entry_of(added, [method])}\n"
     return {} if text == before else {file: text}
 
 

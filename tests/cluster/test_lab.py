@@ -14,7 +14,7 @@ from pipelines import results, weights
 from tests.cluster.hosts import hosts
 from tests.cluster.lab import S3, WORKERS, Lab, lacking
 from tests.support import choices
-from tests.support.project import ROOT, recall_analyses, smallest
+from tests.support.project import IDENTITY, ROOT, recall_analyses, smallest
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
@@ -33,6 +33,12 @@ def lab():
             "VSR_CHECKPOINTS": "s3://lab/checkpoints",
             "VSR_CHECKPOINT_SECONDS": "3",
         }
+        (next(made.folder.glob("env/lib/*/site-packages")) / "own.pth").write_text(
+            f"{made.disk}/lib"
+        )
+        for worker in WORKERS:
+            (made.folder / worker / "lib").mkdir()
+            (made.folder / worker / "lib/of_workers.py").write_text("SCALE = 4")
         lab.start_ray()
         lab.start_services()
         yield lab
@@ -63,13 +69,48 @@ def stages(log, state):
     return set(re.findall(rf"\[(\S+)\] {state}", log))
 
 
-def prepare_pans(lab):
+NETWORK = """import torch
+from of_workers import SCALE
+from torch import nn
+from torch.utils.checkpoint import checkpoint
+
+
+class Net(nn.Module):
+    def __init__(self, ballast=1):
+        super().__init__()
+        with open("kernel.txt") as file:
+            self.last = nn.Conv2d(3, 3 * SCALE**2, int(file.read()))
+        self.norm = nn.BatchNorm2d(3)
+        self.unused = nn.Parameter(torch.ones(ballast))
+        self.frozen = nn.Parameter(torch.rand(3), requires_grad=False)
+
+    def forward(self, x):
+        detail = nn.functional.pixel_shuffle(checkpoint(self.last, self.norm(x), use_reentrant=True), SCALE)
+        return nn.functional.interpolate(x, scale_factor=SCALE) + 0.01 * detail
+"""
+"""A class with all that several workers make hard. The head lacks the package that it imports."""
+
+
+def own_network(tree, **options):
+    network = {"class": "networks/net.py:Net", "scale": 4, "takes": "image"}
+    small = tree["methods"]["basicvsr"]["small"] | {"network": network, "options": options}
+    small["training"] |= {"initial": "default", "ema": None}
+    tree["methods"]["own"] = {"small": small}
+    tree["experiments"]["basicvsr_bi"]["method"] = "own"
+
+
+def prepare_pans(lab, edit=own_network):
     for row, clip in enumerate("abc"):
         folder = lab.hosts.folder / "laptop/home/clips" / clip
         folder.mkdir(parents=True)
         for t in range(4):
             cv2.imwrite(str(folder / f"{t}.png"), data.coffee()[99 * row :][:64, t : t + 96])
-    return prepare(lab, {"kind": "frames", "splits": {"c": "test"}})
+    root = prepare(lab, {"kind": "frames", "splits": {"c": "test"}}, edit)
+    (root / "networks/net.py").write_text(NETWORK)
+    (root / "kernel.txt").write_text("1")
+    commit = f"git add kernel.txt && git {' '.join(IDENTITY)} commit --message kernel"
+    lab.hosts.run("laptop", "sh", "-ec", commit, cwd=STUDY)
+    return root
 
 
 def test_local_footage_is_trained_on_two_hosts_and_reported_on_the_laptop(lab):
@@ -104,6 +145,18 @@ def wait_until(condition, job):
     while not condition():
         assert job.poll() is None, job.log.read_text()
         time.sleep(1)
+
+
+@pytest.mark.long
+def test_a_worker_that_is_lost_at_the_start_does_not_stall_the_training(lab):
+    prepare_pans(lab)
+    job = lab.hosts.start("laptop", "vsr", "submit", "train@basicvsr_bi", cwd=STUDY)
+    wait_until(
+        lambda: any(lab.hosts.folder.glob("head/home/vsr-jobs/*/.vsr/work/*/progress.log")), job
+    )
+    lab.hosts.cable("worker2", "down")
+    assert job.wait() == 0, job.log.read_text()
+    assert "train@basicvsr_bi" in stages(job.log.read_text(), "done")
 
 
 def with_priors_and_a_claim(tree):

@@ -516,14 +516,13 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     corpus = f" on {corpora.pop()}" if len(corpora) == 1 else ""
     lines: list[RenderableType] = [
         Text(f"Which method is best{corpus}", style="bold"),
+        table,
         *map(Text, textwrap.wrap(legend, width)),
-        *(Text(line) for text in undecided for line in textwrap.wrap(text, width)),
+        *(Text(line) for text in undecided[:1] for line in textwrap.wrap(text, width)),
         *map(Text, textwrap.wrap(" ".join(caveats), width)),
         *map(
             Text,
             textwrap.wrap("; ".join(f"{key}: {title}" for key, title in titled.items()), width),
         ),
-        Text(""),
-        table,  # last, so that it stays on the screen
     ]
     return Group(*lines)

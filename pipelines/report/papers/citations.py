@@ -216,7 +216,7 @@ CONVENTIONS: Mapping[str, Convention] = {
         "the second-order degradation of RealBasicVSR",
         differs="the degradation is random, and the draws of the paper are not published",
     ),
-    "real": Convention("given", "real footage without HR", differs="the footage has no HR"),
+    "real": Convention("real", "real footage without HR", differs="the footage has no HR"),
 }
 """Degradations by their name in `published.csv`, where it is empty if the paper states none."""
 

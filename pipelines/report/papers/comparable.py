@@ -109,6 +109,8 @@ def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
 
 
 def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:
+    if (test_set(cell.corpus), cell.degradation) == ("videolq", "given"):
+        return []
     convention = _convention(cell.degradation)
     if convention is None:
         return [f"none of the papers uses the degradation {cell.degradation}"]

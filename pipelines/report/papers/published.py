@@ -230,6 +230,8 @@ def beside(
         VSRError: the protocol is unknown.
     """
     scored = protocols.get(protocol)
+    if (test_set(corpus), degradation) == ("videolq", "given"):
+        degradation = "real"
     printed = next((name for name in FAMILIES if metric.startswith(f"{name}_")), metric)
     matches = {
         (figure.source, figure.text): figure

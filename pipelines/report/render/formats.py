@@ -241,11 +241,13 @@ def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> Non
         ]
     ):
         console.print(Text(line, style="bold"))
-    for line in filter(None, [answer.missing(params, cells), *answer.disagreements(params, cells)]):
-        console.print(Text(line))
     for ranking in for_footage:
         console.print(footage.terminal(ranking, console.width))
         console.print()
     for group in groups or [[]]:
         console.print(answer.terminal(group, console.width))
         console.print()
+    for line in filter(
+        None, [*answer.disagreements(params, cells)[:1], answer.missing(params, cells)]
+    ):
+        console.print(Text(line))

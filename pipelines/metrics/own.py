@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import io
+import logging
 import math
 import random
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stdout
 from functools import cache, lru_cache, partial
 from pathlib import Path
 from typing import Any
@@ -21,6 +23,8 @@ from pipelines.params.base import is_path
 from pipelines.support import files, user_code
 from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 
 def defined() -> dict[str, Metric]:
@@ -129,7 +133,12 @@ def _seed() -> None:
 def _explained(failure: str) -> Iterator[None]:
     from models.common import foreign
 
+    printed = io.StringIO()  # DOVER prints a line for each of its tensors
     try:
-        yield
+        with redirect_stdout(printed):
+            yield
     except Exception as error:  # a user's code raises anything
         raise VSRError(f"{failure}: {foreign.explain(error)}.") from error
+    finally:
+        if printed.getvalue():
+            log.debug(printed.getvalue())

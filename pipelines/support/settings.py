@@ -172,5 +172,5 @@ FORCED = Setting("VSR_FORCED", False, lambda text: text == "1")
 TRIAL = Setting("VSR_TRIAL", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)
-# 1 for stages that a fork server starts, although their cluster is not the command's own.
+# Internal: set for forked stages whose cluster is the user's, and so may lack this code.
 SEND_CODE = Setting("VSR_SEND_CODE", False, lambda text: text == "1")

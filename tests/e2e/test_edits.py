@@ -8,6 +8,7 @@ import subprocess
 from contextlib import closing, contextmanager
 
 import cv2
+import numpy as np
 import pytest
 from skimage import data
 
@@ -175,6 +176,46 @@ def test_a_new_mlflow_store_gets_the_evaluations(project, empty, tmp_path):
     store = shutil.copy(empty, tmp_path / "team.db")
     project.run("dvc", "repro", "-s", "report", MLFLOW_TRACKING_URI=f"sqlite:///{store}")
     assert in_suite(store) == ["bicubic", "net"]
+    query = "SELECT step, value FROM metrics WHERE key = 'validation/psnr' ORDER BY step"
+    old, new = (
+        sqlite3.connect(each).execute(query).fetchall()
+        for each in (project.root / "mlflow.db", store)
+    )
+    assert new == old != []
+    assert list((project.root / "report/charts").glob("*validation*.svg"))
+
+
+def test_an_own_metric_is_computed_alone_and_is_a_dependency(project):
+    root, stage = project.root, "score_baseline@bicubic-own-bi_x4"
+    (root / "networks/mine.py").write_text(
+        "def psnr(a, b, ten): return -ten * (a - b).square().mean().log10()"
+    )
+    entry = 'metrics: {mine: {code: "networks/mine.py:psnr", takes: frame, reference: true, better: higher, options: {ten: 10}},'
+    entry += (
+        ' absent: {code: "networks/absent.py:f", takes: clip, reference: false, better: lower}}'
+    )
+    with (
+        edited(root / "params.yaml", "\ntests:", f"\n{entry}\ntests:"),
+        edited(
+            root / "params.yaml",
+            "metrics: [psnr]}\n  deg",
+            "metrics: [mine, consistency, psnr, absent], optional: [absent], sparse: {mine: 2}}\n  deg",
+        ),
+    ):
+        assert "except consistency, mine" in project.run("dvc", "repro", "-s", "code", stage)
+        before = project.locked()
+        project.run("dvc", "repro", "-sf", stage, VSR_IN_PROCESS="1")
+        assert project.locked() == before
+        cell = freshness.load_results(root)[0]
+        error = (
+            Store(root / cell.store).read("c") / 255 - Store(root / "data/hr/own").read("c") / 255
+        )
+        expected = -10 * np.log10((error[::2] ** 2).mean((1, 2, 3))).mean()
+        assert cell.lead.metrics["mine"] == pytest.approx(expected, abs=1e-3)
+        assert "networks/absent.py" in cell.lead.skipped["absent"]
+        edit(root / "networks/mine.py", "square", "abs")
+        assert "metrics.mine" in outdated(root)["bicubic"]
+    project.run("dvc", "repro", "-s", "code", stage)
 
 
 def test_damaged_inputs_are_repaired_before_they_change_a_result(project):
@@ -214,10 +255,10 @@ def test_a_new_name_and_test_clip_train_nothing_and_restore_one_clip(project):
     edit(root / "params.yaml", "splits: {}", "splits: {e: test}")
     said = project.run("dvc", "repro", "restore@final-own-bi_x4")
     assert "step 2/2" not in said
-    assert re.findall(r"reused (\d of \d) clips", said) == ["3 of 4", "1 of 2"]
+    assert re.findall(r"reused (\d of \d) clips", said) == ["3 of 4", "3 of 4", "1 of 2"]
     before = project.locked()
     assert "reused" not in project.run(
-        "dvc", "repro", "-sf", "degrade@own-bi_x4", "restore@final-own-bi_x4"
+        "dvc", "repro", "-sf", "ingest@own", "degrade@own-bi_x4", "restore@final-own-bi_x4"
     )
     assert project.locked() == before
 

@@ -307,7 +307,7 @@ def test_the_registry_agrees_with_the_publishers_names() -> None:
             if in_a_repository:
                 continue
             assert known.address(file).endswith(f"/{file}") or known.url.startswith(
-                "https://drive.google.com/"
+                ("https://drive.google.com/", "https://huggingface.co/timm/")
             )
             if file.endswith(".pth"):
                 assert digest is not None

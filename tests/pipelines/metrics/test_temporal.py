@@ -353,7 +353,7 @@ def test_a_published_restoration_moves_more_like_the_truth_than_bicubic_does(
 
 def test_names_say_the_flow() -> None:
     for metric in temporal.METRICS:
-        if metric.name != "vmaf":
+        if not metric.name.startswith("vmaf"):
             flow = metric.name.removeprefix("warping_error_").removeprefix("tof_")
             assert flow in {*temporal.MODELS, "farneback"} and metric.weights == (
                 (flow,) if "raft" in flow else ()

@@ -19,6 +19,9 @@ from pipelines.report.papers.published import Published, beside, headline, load
 from pipelines.support.errors import VSRError
 
 COUNTS = {
+    "iart": {"Table 2": 18},
+    "mia_vsr": {"README": 6},
+    "nanovsr": {"README": 6},
     "dcgu": {"Table 1": 32, "Table 2": 48, "Table 3": 16, "Table 4": 6, "Table 5": 5, "Table 6": 3},
     "seem": {
         "Table 1": 90,
@@ -49,7 +52,7 @@ def test_every_table_is_there_whole() -> None:
         for source, tables in COUNTS.items()
         for table, count in tables.items()
     }
-    assert len(load()) == 2043
+    assert len(load()) == 2073
     assert set(SOURCES) == set(COUNTS)
 
 

@@ -67,7 +67,7 @@ def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage
         "report": {fingerprints.RECIPES},
     }
     assert {*paths} - of_networks == {
-        fingerprints.STAGES / f"{module}.json",
+        fingerprints.STAGES / ("${item.code}.json" if module == "score" else f"{module}.json"),
         *of_steps.get(module, ()),
     }
     makes_networks = {"start", "train", "adopt", "guide"}

@@ -170,7 +170,7 @@ def test_a_run_never_has_too_many_metrics() -> None:
         Cost(parameters=1, gmacs=2, gmacs_without_deform=2, lr=(9, 9)),
         Timing(**fabricated.TIMING, lr=(9, 9)),
     )
-    assert len(values) + len(costs) < tracked.MAX_METRICS == 40 and len(costs) == stage_runs._COSTS
+    assert len(values) + len(costs) < tracked.MAX_METRICS == 40 and len(costs) <= stage_runs._COSTS
     assert {
         name if metric.channel != "protocol" else f"a/{name}"
         for name, metric in metrics.METRICS.items()

@@ -1,0 +1,37 @@
+"""Projects on one MLflow store."""
+
+import shutil
+
+from pipelines import params
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc import report_state
+from pipelines.runtime.tracking import runs
+from pipelines.runtime.tracking.connection import connect
+
+
+def test_projects_keep_their_runs_and_aliases(empty, tmp_path, monkeypatch):
+    monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{shutil.copy(empty, tmp_path)}")
+    monkeypatch.setattr(params, "find", lambda: tmp_path / "params.yaml")
+    made = {}
+    for project, model in ("one", "vsr"), ("two", "two"), ("one", "vsr"):
+        (tmp_path / ".vsr-project").write_text(f"{project}\r\n", "utf-8-sig")
+        run = tracking.Run.find_or_create(name="n", run_key="k", params={}, tags={}, inputs=[])
+        tracking.register_model(run, "n", "absent", project, registered="vsr")
+        assert tracking.set_alias("vsr", "best-main", run)
+        assert list(tracking.find_runs("vsr/methods")) == [made.setdefault(model, run)]
+    client = connect(tracking.uri())
+    for model, run in made.items():
+        assert client.get_model_version_by_alias(model, "best-main").run_id == run.id
+    (tmp_path / ".vsr-project").unlink()  # as in release 0.7
+    assert list(tracking.find_runs("vsr/methods")) == [made["vsr"]]
+    assert runs.all_exist([made["two"].id])
+    client.delete_run(made["two"].id)
+    assert not runs.all_exist([run.id for run in made.values()])
+
+
+def test_a_damaged_store_is_set_aside(empty, tmp_path, monkeypatch):
+    monkeypatch.delenv("MLFLOW_TRACKING_URI", raising=False)
+    (tmp_path / "mlflow.db").write_bytes(cut := empty.read_bytes()[:20_000])
+    report_state.refresh(tmp_path)
+    assert not (tmp_path / "mlflow.db").exists()
+    assert next(tmp_path.glob("mlflow.db.damaged-*")).read_bytes() == cut

@@ -98,6 +98,7 @@ class Schemas:
 
     def sections(self, page: str) -> Iterator[str]:
         """The paragraphs of all schemas on a page."""
+        explained: dict[type, str] = {}
         for name in (name for name, its in self._page_of.items() if its == page):
             schema = self._own(name)
             yield f"## {name}"
@@ -105,7 +106,10 @@ class Schemas:
                 yield f"One of: {self._type(schema, page)}."
                 continue
             own = _ancestors(self._classes[name])
-            yield from (inspect.cleandoc(each.__doc__) for each in own if each.__doc__)
+            places = {each: explained.setdefault(each, name) for each in own if each.__doc__}
+            yield from (inspect.cleandoc(each.__doc__) for each in places if places[each] == name)
+            for other in sorted({*places.values()} - {name}):
+                yield f"[{other}](#{other.lower()}) explains the keys that both have."
             meanings = {key: text for each in own[::-1] for key, text in _attributes(each).items()}
             yield table(
                 ("key", "value", "default", "meaning"),

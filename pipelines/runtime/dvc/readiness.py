@@ -15,6 +15,7 @@ from pipelines import params, weights
 from pipelines.degradations.draw import all_steps
 from pipelines.params import Params
 from pipelines.params.methods import PIPELINE
+from pipelines.runtime.dvc import integrity
 from pipelines.runtime.dvc.plan import keys, kind
 from pipelines.support import logs
 from pipelines.support.errors import VSRError
@@ -164,7 +165,7 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
 
 if __name__ == "__main__":
     logs.configure()
-    with translate_errors():
+    with translate_errors(), integrity.session(params.ROOT):
         if sys.argv[1:2] == [MISSING]:
             print(json.dumps(missing(params.load(), sys.argv[2:])))
         else:

@@ -45,7 +45,7 @@ def call(function: Callable[[], T], reserve: bool) -> T:
     # A measurement of memory needs a process that has run no network before.
     task: Any = ray.remote(max_calls=int(reserve), **options)(_call_and_listen)
     result, output, messages = wait_for(
-        task.remote(driver, function), f"a worker with a {resource}"
+        task.remote(driver, function), f"the answer of a {resource} worker"
     )
     sys.stdout.write(output)
     sys.stderr.write(messages)

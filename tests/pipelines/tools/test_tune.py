@@ -8,6 +8,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 from functools import partial
 from pathlib import Path
 
@@ -28,6 +29,7 @@ from pipelines.tools.tuning.ranking import Ranking
 from pipelines.training import pace
 from pipelines.weights.default import DEFAULT
 from pipelines.workspace import yaml_editor
+from tests.support import forking
 from tests.support.front_door import VSR, error, moving, put, run_ffmpeg
 
 NAME = '<b>&"'
@@ -78,8 +80,14 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
         for name, value in os.environ.items()
         if name not in ("MLFLOW_TRACKING_URI", "RAY_ADDRESS", "OMP_NUM_THREADS")
     } | {"VSR_WORKERS": "1"}
+    environment |= forking.variables()
+    fewer_clips = f"import {workspace.__name__} as w, pipelines.cli as c; w._HELD_OUT = 3; c.main()"
     with subprocess.Popen(
-        command, cwd=tmp_path, env=environment, stderr=subprocess.PIPE, text=True
+        [sys.executable, "-c", fewer_clips, *command[1:]],
+        cwd=tmp_path,
+        env=environment,
+        stderr=subprocess.PIPE,
+        text=True,
     ) as first:
         assert "This takes about" in first.stderr.readline()
         next(line for line in first.stderr if line.startswith("[ingest@clean] done"))

@@ -19,7 +19,7 @@ baselines:
 
 tests:
   corpora:
-    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim, lpips_vgg], sparse: {lpips_vgg: 25}, optional: [lpips_vgg]}
+    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [vid4], metrics: [psnr, ssim, lpips_vgg], sparse: {lpips_vgg: 34}, optional: [lpips_vgg]}
   degradations: [bi_x4]
 
 cells: named

@@ -110,7 +110,10 @@ class Scorer:
                 "use a longer clip."
             )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
-        self._sparse = {name: self._scored[::step] for name, step in protocol.sparse}
+        self._sparse = {
+            name: self._scored[min(step, len(self._scored)) // 2 :: step]
+            for name, step in protocol.sparse
+        }
         for name in self._sparse.keys() & self._measures.keys():
             if not isinstance(self._measures[name], Framewise):
                 raise VSRError(f"{name} does not score single frames: remove it from `sparse`.")

@@ -431,7 +431,7 @@ class Test(Strict):
     metrics: Choices
     keep_frames: bool | None = optional()
     sparse: dict[Term, PositiveInt] | None = optional()
-    """For slow metrics of single frames: score only every n-th frame, as in `{lpips_vgg: 10}`."""
+    """For slow metrics of single frames: `{lpips_vgg: 10}` scores only the frames 5, 15 and so on."""
     optional: Choices | None = optional()
     """Those of the `metrics` whose columns stay empty if their code or weights are missing."""
 

@@ -54,7 +54,7 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     pair_notes = [
         *pair_notes,
         *(
-            f"{name} scores one frame in {step}, from the first"
+            f"{name} scores only the middle frame of every {step}"
             for name, step in sorted(sparse.items())
         ),
     ]

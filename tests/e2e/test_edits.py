@@ -210,7 +210,7 @@ def test_an_own_metric_is_computed_alone_and_is_a_dependency(project):
         error = (
             Store(root / cell.store).read("c") / 255 - Store(root / "data/hr/own").read("c") / 255
         )
-        expected = -10 * np.log10((error[::2] ** 2).mean((1, 2, 3))).mean()
+        expected = -10 * np.log10((error[1::2] ** 2).mean((1, 2, 3))).mean()
         assert cell.lead.metrics["mine"] == pytest.approx(expected, abs=1e-3)
         assert "networks/absent.py" in cell.lead.skipped["absent"]
         edit(root / "networks/mine.py", "square", "abs")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import tempfile
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
@@ -70,10 +71,9 @@ def reuse_clips(stage: Stage, clips: Collection[str], folder: Path) -> None:
     name in its inputs.
     """
     history = History(stage.root, pull=False)
-    keys = [key for values in stage.params.values() for key in values]
     reused = 0
-    for entry in candidates(stage, history, *keys):
-        if entry.get("params", {}) != stage.params:
+    for entry in candidates(stage, history):
+        if _settings(entry.get("params", {})) != _settings(stage.params):
             continue
         stores = history.changed_stores(lockfile.hashes(entry, "deps"), stage.hashes)
         if stores is None:
@@ -175,6 +175,15 @@ def candidates(stage: Stage, history: History, *words: str) -> Iterator[Entry]:
 
 def _output(entry: Entry) -> str:
     return next(iter(lockfile.hashes(entry, "outs").values()), "")
+
+
+def _settings(params: Mapping[str, Mapping[str, Any]]) -> dict[str, object]:
+    """Params without the name of the tested corpus. That of a degradation seeds its draws."""
+    return {
+        re.sub(r"^tests\.corpora\.\w+", "", key): value
+        for values in params.values()
+        for key, value in values.items()
+    }
 
 
 def _recipe(params: Mapping[str, Mapping[str, Any]]) -> list[object]:

@@ -83,6 +83,10 @@ class KnownScores:
         self._sources[scored.clip] |= dict.fromkeys(names, scored.scores)
         self._pictures[scored.clip] = self._pictures.get(scored.clip, {}) | scored.pictures
 
+    def has(self, clip: str) -> bool:
+        """Whether any metric of a clip is known."""
+        return bool(self._sources[clip])
+
     def missing(self, clip: str) -> tuple[str, ...]:
         """The metrics with which a clip still has to be scored; none if all is known."""
         known = self._sources[clip]

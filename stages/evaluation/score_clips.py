@@ -82,13 +82,10 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     worker = ScoreIncomplete if incomplete else partial(Score, filmed=False)
     known = KnownScores([each.name for each in test_protocols], metric_names, pictured(clips))
     todo = _reuse(stage, known, clips, about, sparse)
-    if partly := sum(known.missing(clip) != tuple(metric_names) for clip in clips):
-        again = {name for names in todo if names != tuple(metric_names) for name in names} - {
-            "psnr"
-        }
-        print(
-            f"reused the scores of {partly} of {len(clips)} clips{', except ' * bool(again)}{', '.join(sorted(again))}"
-        )
+    if reused := [*filter(known.has, clips)]:
+        again = sorted({name for clip in reused for name in known.missing(clip)} - {"psnr"})
+        rest = f", except {', '.join(again)}" if again else ""
+        print(f"reused the scores of {len(reused)} of {len(clips)} clips{rest}")
     video_clips = [] if incomplete else sorted(pictured(clips))[:FILMED]
     with ThreadPoolExecutor(1) as encoder:  # encodes videos while the clips are scored
         videos = {

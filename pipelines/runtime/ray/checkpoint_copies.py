@@ -99,7 +99,9 @@ def _upload(checkpoint: Path, store: Any, copy: str) -> None:
             raise OSError("it is damaged")
         source.seek(0)
         with store.open_output_stream(draft) as target:
-            shutil.copyfileobj(source, target, CHUNK_BYTES)
+            while chunk := source.read(8 * CHUNK_BYTES):
+                target.write(chunk)
+                target.flush()  # Arrow would hold all that it has yet to send
         # Arrow can miss a refused part. The end of an archive has the CRCs of all its tensors.
         end = source.seek(max(0, source.tell() - 2**20))
         with store.open_input_file(draft) as sent:

@@ -25,7 +25,9 @@ def degrade(arguments: Namespace) -> None:
     hr = Store(data("hr", corpus))
     jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.names(arguments.split)}
     out = data("lr", corpus, degradation)
-    with placement.choose_placement(placement.PIXEL * placement.pixels(hr, jobs)) as place:
+    reused = finished.reuse_clips(stage, jobs)
+    seconds = placement.PIXEL * placement.pixels(hr, jobs.keys() - reused.keys())
+    with placement.choose_placement(seconds) as place:
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"
         store_builder.build(
@@ -36,7 +38,7 @@ def degrade(arguments: Namespace) -> None:
             label=label,
             lengths=hr.lengths(),
             verify=partial(verify, stage),
-            reuse=partial(finished.reuse_clips, stage),
+            reused={"lr": reused},
             here=place.here,
         )
     end(stage)

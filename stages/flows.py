@@ -34,9 +34,9 @@ def estimate(arguments: Namespace) -> None:
     out = prior_store(entry.prior, entry.frames)
     label = f"flows {name} ({model.backend})"
     network = isinstance(model, params.Raft)
-    seconds = (
-        None if network else placement.PIXEL * placement.pixels(frames, jobs) * model.enlarge**2
-    )
+    reused = finished.reuse_clips(stage, jobs)
+    pixels = placement.pixels(frames, jobs.keys() - reused.keys())
+    seconds = None if network else placement.PIXEL * pixels * model.enlarge**2
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:
         with placement.choose_placement(seconds, stage.work, network) as place:
             factory = partial(flows.Flows, model, place.device)
@@ -52,7 +52,7 @@ def estimate(arguments: Namespace) -> None:
                 gpus=place.gpus,
                 here=place.here,
                 verify=partial(verify, stage),
-                reuse=partial(finished.reuse_clips, stage),
+                reused={"flows": reused},
             )
         estimated = Store(out)
         summary = {**flows.summary(estimated), **errors(estimated, entry.corpus)}

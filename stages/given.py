@@ -37,7 +37,8 @@ def run(arguments: Namespace) -> None:
     out = data("lr", name, params.GIVEN)
     if clips:
         keys = {clip: ingested.key(*pair) for clip, pair in jobs.items()}
-        new = [jobs[clip][0] for clip in ingested.reuse(stage, keys, {"lr": out})]
+        reused = ingested.reuse(stage, keys, {"lr": out})
+        new = [clip for clip in clips if clip.name not in reused["lr"]]
         with placement.choose_placement(placement.reading(lengths(new))) as place:
             store_builder.build(
                 jobs,
@@ -48,6 +49,7 @@ def run(arguments: Namespace) -> None:
                 lengths=lengths(clips),
                 verify=partial(verify, stage),
                 here=place.here,
+                reused=reused,
             )
         ingested.confirm(stage)
         if isinstance(corpus, params.Pairs):

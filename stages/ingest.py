@@ -58,11 +58,13 @@ def ingest(arguments: Namespace) -> None:
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
     }
     scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
-    new = []
+    new, reused = [], {}
     for clips, stores in (hr_clips, outputs), (lr_clips, rendered):
         keys = {clip.name: ingested.key(clip) for clip in clips}
-        names = ingested.reuse(stage, keys, {folder: path for folder, (path, _) in stores.items()})
-        new += [clip for clip in clips if clip.name in names]
+        reused.update(
+            ingested.reuse(stage, keys, {short: path for short, (path, _) in stores.items()})
+        )
+        new += [clip for clip in clips if clip.name not in reused[next(iter(stores))]]
     with placement.choose_placement(placement.reading(lengths(new))) as place:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}
@@ -75,6 +77,7 @@ def ingest(arguments: Namespace) -> None:
                 label=label,
                 lengths=lengths(clips),
                 scales=scales,
+                reused=reused,
                 verify=partial(verify, stage),
                 here=place.here,
             )

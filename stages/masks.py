@@ -29,7 +29,9 @@ def segment(arguments: Namespace) -> None:
     out = prior_store(entry.prior, entry.frames)
     label = f"masks {name} ({model.backend})"
     network = isinstance(model, params.Sam)
-    seconds = None if network else placement.PIXEL * placement.pixels(frames, jobs)
+    reused = finished.reuse_clips(stage, jobs)
+    pixels = placement.pixels(frames, jobs.keys() - reused.keys())
+    seconds = None if network else placement.PIXEL * pixels
     with tracked(stage, "masks", entry, provenance, loaded.corpora) as run:
         with placement.choose_placement(seconds, stage.work, network) as place:
             factory = partial(masks.Masks, model, place.device)
@@ -43,7 +45,7 @@ def segment(arguments: Namespace) -> None:
                 gpus=place.gpus,
                 here=place.here,
                 verify=partial(verify, stage),
-                reuse=partial(finished.reuse_clips, stage),
+                reused={"masks": reused},
             )
         segmented = Store(out)
         summary = masks.summary(segmented)

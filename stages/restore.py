@@ -126,9 +126,10 @@ def restore_clips(
     lr = Store(data("lr", about.corpus, about.degradation))
     clips = lr.names(about.split)
     prior = _prior(about.method, about.corpus, about.degradation)
-    if out in stage.outs:  # otherwise no frames are kept
-        finished.reuse_clips(stage, clips, work / "restored")
-    new = [clip for clip in clips if not is_finished(work / "restored", clip)]
+    reused = finished.reuse_clips(stage, clips) if out in stage.outs else {}  # else none are kept
+    new = [
+        clip for clip in clips if clip not in reused and not is_finished(work / "restored", clip)
+    ]
     if record.get("pretrained") and new:
         _announce(about.method, passes, lr, new)
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
@@ -160,6 +161,7 @@ def restore_clips(
             here=place.here,
             native=network,
             compress=True,
+            reused={"restored": reused},
             about=about.model_dump(mode="json"),
             verify=partial(verify, stage),
         )

@@ -25,7 +25,7 @@ def shared(
 ) -> tuple[Cost, Timing]:
     """Return what another stage measured of the same subject in the same place, or call `measure`.
 
-    A stage that runs a second time, as with `dvc repro --force`, always measures.
+    Under `dvc repro --force`, a stage that has used this timing before measures again.
 
     Args:
         root: the workspace.
@@ -40,8 +40,8 @@ def shared(
     known = None
     with suppress(OSError, ValueError):
         known = _Shared.model_validate_json(file.read_bytes())
-    if known and stage not in known.stages:
-        print(f"{stage}: the same network and frame size were timed by {known.stages[0]}")
+    if known and not (settings.FORCED.get() and stage in known.stages):
+        print(f"reused the timing of {known.stages[0]}, with the same network and frame size")
     else:
         cost, timing = measure()
         known = _Shared(cost=cost, timing=timing, stages=[])

@@ -28,6 +28,7 @@ from pipelines.clips.storage.layout import (
     is_whole,
     write_manifest,
 )
+from pipelines.clips.storage.spans import MAGIC_BYTES, Span
 from pipelines.support.atomic import atomic_folder, file_name, write
 from pipelines.support.errors import VSRError
 
@@ -36,10 +37,7 @@ SHARD_BYTES = 256 * 2**20
 
 _CODEC, _LEVEL = "zstd", 1  # higher levels save 10% and take several times as long
 
-_MAGIC_BYTES = 8
-"""The length of what precedes the stream in an Arrow file."""
-
-Shards = Mapping[Path, Sequence[Path]]
+Shards = Mapping[Path, Sequence[Path | Span]]
 """Maps each shard to be written to the files of its clips, in order."""
 
 
@@ -204,23 +202,6 @@ def forget(folder: Path, name: str) -> None:
     part_path(folder, name).with_suffix(".json").unlink(missing_ok=True)
 
 
-def extract(shard: Path, clips: Iterable[Clip], folder: Path) -> set[str]:
-    """Copy clips out of a shard, to the files that `ClipWriter` wrote; return their names."""
-    folder.mkdir(parents=True, exist_ok=True)
-    names = set()
-    with pa.memory_map(str(shard)) as source:
-        reader = pa.ipc.open_file(source, options=READ_OPTIONS)
-        for clip in clips:
-            path = part_path(folder, clip.name)
-            path.unlink(missing_ok=True)  # it may be linked into a store
-            with _new_file(path, reader.schema) as writer:
-                for index in range(clip.first, clip.first + clip.frames):
-                    writer.write_batch(reader.get_batch(index))
-            _write_row(path, replace(clip, file="", first=0))
-            names.add(clip.name)
-    return names
-
-
 def _write_row(part: Path, clip: Clip) -> None:
     # A sync costs more than a small clip. A stage that resumes asks `is_damaged` instead.
     row = json.dumps(clip, default=vars, sort_keys=True)
@@ -243,7 +224,11 @@ def join(shards: Shards) -> None:
         with _new_file(target, _schema(paths[0])) as writer:
             # Open one file at a time, because there may be thousands of small clips.
             for path in paths:
-                with _batches(path) as reader:
+                with (
+                    contextlib.nullcontext(path.batches())
+                    if isinstance(path, Span)
+                    else _batches(path) as reader
+                ):
                     for batch in reader:
                         writer.write_batch(batch)
 
@@ -255,6 +240,7 @@ def assemble(
     about: Mapping[str, object] | None = None,
     *,
     join: Callable[[Shards], None] = join,
+    reused: Mapping[str, Span] | None = None,
 ) -> None:
     """Join finished clips to a store, which appears only when it is complete.
 
@@ -264,17 +250,18 @@ def assemble(
         out: the store; an existing one is replaced.
         about: properties of the whole store (JSON values), kept in the manifest as `Store.about`.
         join: writes the shards that have several clips.
+        reused: those of the clips that are in other stores instead of in `folder`.
 
     Raises:
         VSRError: a clip is not finished.
     """
     clips: list[Clip] = []
-    shards: dict[Path, list[Path]] = {}
+    shards: dict[Path, list[Path | Span]] = {}
     with atomic_folder(out) as building:
-        for index, shard in enumerate(_shards(folder, names)):
+        for index, shard in enumerate(_shards(folder, names, reused or {})):
             file = f"clips-{index:05d}.arrow"
             paths = [path for _, path in shard]
-            if len(paths) == 1:
+            if len(paths) == 1 and isinstance(paths[0], Path):
                 _link(paths[0], building / file)
             else:
                 shards[building / file] = paths
@@ -309,20 +296,23 @@ def _shape(shape: tuple[int, ...]) -> pa.Array:
     )
 
 
-def _shards(folder: Path, names: Iterable[str]) -> Iterator[list[tuple[Clip, Path]]]:
+def _shards(
+    folder: Path, names: Iterable[str], reused: Mapping[str, Span]
+) -> Iterator[list[tuple[Clip, Path | Span]]]:
     """Group finished clips and their files into shards of at most `SHARD_BYTES`.
 
     A larger clip gets a shard of its own. A change of schema also starts a new shard, since an
     Arrow file has only one.
     """
-    shard: list[tuple[Clip, Path]] = []
+    shard: list[tuple[Clip, Path | Span]] = []
     size, shard_schema = 0, None
     for name in names:
-        clip = finished(folder, name)
+        clip = reused[name].clip if name in reused else finished(folder, name)
         if clip is None:
             raise VSRError(f"clip {name!r} is not finished in {folder}: run the stage again.")
-        path = part_path(folder, name)
-        clip_size, schema = path.stat().st_size, _schema(path)
+        path = reused.get(name) or part_path(folder, name)
+        clip_size = path.size if isinstance(path, Span) else path.stat().st_size
+        schema = _schema(path)
         if shard and (size + clip_size > SHARD_BYTES or schema != shard_schema):
             yield shard
             shard, size = [], 0
@@ -332,7 +322,9 @@ def _shards(folder: Path, names: Iterable[str]) -> Iterator[list[tuple[Clip, Pat
         yield shard
 
 
-def _schema(path: Path) -> pa.Schema:
+def _schema(path: Path | Span) -> pa.Schema:
+    if isinstance(path, Span):
+        return path.schema
     with _batches(path) as reader:
         return reader.schema
 
@@ -341,7 +333,7 @@ def _schema(path: Path) -> pa.Schema:
 def _batches(path: Path) -> Iterator[pa.ipc.RecordBatchStreamReader]:
     """Read an Arrow file as the stream that it contains. `open_file` would wait for another thread."""
     with pa.memory_map(str(path)) as source:
-        source.seek(_MAGIC_BYTES)
+        source.seek(MAGIC_BYTES)
         yield pa.ipc.open_stream(source, options=READ_OPTIONS)
 
 

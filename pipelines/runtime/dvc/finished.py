@@ -13,11 +13,10 @@ import tempfile
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from pipelines.clips.storage import writer
+from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import Store
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage, lockfile
@@ -64,14 +63,14 @@ def find_training(stage: Stage, history: History | None = None) -> Training | No
     return None
 
 
-def reuse_clips(stage: Stage, clips: Collection[str], folder: Path) -> None:
-    """Add to a folder of finished clips those that an earlier run made from the same inputs.
+def reuse_clips(stage: Stage, clips: Collection[str]) -> dict[str, Span]:
+    """Find those of the clips that an earlier run made from the same inputs.
 
     This suits a stage with one store as its output, whose clips depend only on the clips of the same
     name in its inputs.
     """
     history = History(stage.root, pull=False)
-    reused = 0
+    reused: dict[str, Span] = {}
     for entry in candidates(stage, history):
         if _settings(entry.get("params", {})) != _settings(stage.params):
             continue
@@ -82,13 +81,14 @@ def reuse_clips(stage: Stage, clips: Collection[str], folder: Path) -> None:
             clip
             for clip in clips
             if all(old.get(clip) == new.get(clip) for old, new in stores)
-            and not writer.is_finished(folder, clip)
+            and clip not in reused
             and clip in (history.rows(_output(entry)) or ())
         ]
-        reused += len(extract(history, _output(entry), same, folder))
-        if reused == len(clips):
+        reused |= locate(stage, history, _output(entry), same)
+        if len(reused) == len(clips):
             break
-    announce(reused, len(clips))
+    announce(len(reused), len(clips))
+    return reused
 
 
 def announce(reused: int, clips: int) -> None:
@@ -135,23 +135,23 @@ def earlier_scores(
                 yield folder, same, {key.removeprefix(fingerprints.METRIC) for key in edited}
 
 
-def extract(history: History, output: str, clips: Collection[str], folder: Path) -> set[str]:
-    """Copy clips out of a store in the cache, and return those that were whole."""
-    if not clips:
-        return set()
-    copied = set()
+def locate(stage: Stage, history: History, output: str, clips: Collection[str]) -> dict[str, Span]:
+    """Find clips of a store in the cache, except in damaged shards, and note their device."""
+    if not (wanted := set(clips)):
+        return {}
     with _linked(history, output) as links:
         store = Store(links)
-        wanted = set(clips)
-        for file, inside in groupby(
-            (clip for clip in store.clips.values() if clip.name in wanted), lambda clip: clip.file
-        ):
-            if history.cache.check(history.files(output)[file]):  # it removes a damaged one
-                copied |= writer.extract(links / file, inside, folder)
-    if copied and (devices := store.about.get("device")):
+    rows = [clip for clip in store.clips.values() if clip.name in wanted]
+    md5s = history.files(output)
+    shards = {
+        file: history.cache.path(md5s[file])
+        for file in {clip.file for clip in rows}
+        if history.cache.check(md5s[file])
+    }
+    if shards and (devices := store.about.get("device")):
         for device in devices.split("+"):
-            devices_used.note(folder.parent, device)
-    return copied
+            devices_used.note(stage.work, device)
+    return {clip.name: Span(clip, shards[clip.file]) for clip in rows if clip.file in shards}
 
 
 @contextmanager

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -17,7 +17,7 @@ from pipelines import params
 from pipelines.clips import readers
 from pipelines.clips.corpora.clips import Frames, LrRender, SourceClip, Video
 from pipelines.clips.places import Folder
-from pipelines.clips.storage import writer
+from pipelines.clips.storage.spans import Span
 from pipelines.runtime.dvc import finished, held_out, lineage, lockfile
 from pipelines.runtime.dvc.history import History
 from pipelines.runtime.dvc.lineage import Stage
@@ -44,34 +44,39 @@ def key(*clips: SourceClip | None) -> str | None:
     return digests.of_text(ascii(parts))[:32]
 
 
-def reuse(stage: Stage, keys: Mapping[str, str | None], stores: dict[str, Path]) -> set[str]:
-    """Add the unchanged clips to the stage's finished ones, and return the names of the others.
+def reuse(
+    stage: Stage, keys: Mapping[str, str | None], stores: Mapping[str, Path]
+) -> dict[str, dict[str, Span]]:
+    """Find the unchanged clips, for the argument `reused` of `store_builder.build`.
 
     Args:
         keys: the `key` of each clip, taken before it is read.
-        stores: the outputs by their folder in `stage.work`. The first has all clips.
+        stores: the outputs by their short names. The first has all clips.
     """
     main = next(iter(stores))
     history = History(stage.root, pull=False)
-    missing = {clip for clip in keys if not writer.is_finished(stage.work / main, clip)}
-    before = len(missing)
-    for entry in finished.candidates(stage, history) if missing else ():
+    reused: dict[str, dict[str, Span]] = {name: {} for name in stores}
+    for entry in finished.candidates(stage, history) if keys else ():
         noted = _noted(stage.root, entry, main)
-        same: Collection[str] = [c for c in missing if keys[c] and keys[c] == noted.get(c)]
+        same = {clip for clip, key in keys.items() if key and key == noted.get(clip)} - {
+            *reused[main]
+        }
         outputs = {_role(path): md5 for path, md5 in lockfile.hashes(entry, "outs").items()}
-        for name, path in reversed(stores.items()):  # a clip counts as finished by the first
+        found = {}
+        for name, path in stores.items():
             output = outputs.get(_role(path.relative_to(stage.root).as_posix()), "")
             if not same or (rows := history.rows(output)) is None:
                 break
-            copied = finished.extract(history, output, rows.keys() & same, stage.work / name)
-            same = [clip for clip in same if clip in copied or clip not in rows]
+            found[name] = finished.locate(stage, history, output, same)
+            same -= rows.keys() - found[name].keys()  # a clip needs all of its stores
         else:
-            missing -= set(same)
-    finished.announce(before - len(missing), len(keys))
+            for name, spans in found.items():
+                reused[name] |= {clip: spans[clip] for clip in same if clip in spans}
+    finished.announce(len(reused[main]), len(keys))
     file = _file(stage.root, stage.params, stage.hashes, main)
     file.parent.mkdir(parents=True, exist_ok=True)
     atomic.write(file.with_suffix(".new"), json.dumps(keys).encode(), durable=False)
-    return missing
+    return reused
 
 
 def confirm(stage: Stage) -> None:

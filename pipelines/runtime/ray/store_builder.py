@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import logging
 import shutil
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -18,6 +18,7 @@ from typing import Generic
 from uuid import uuid4
 
 from pipelines.clips.storage import writer as writing
+from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
 from pipelines.runtime.workers import Job, Worker, run_here
 from pipelines.support import progress
@@ -51,7 +52,7 @@ def build(
     verify: Callable[[], None] | None = None,
     here: bool = False,
     native: bool = False,
-    reuse: Callable[[Collection[str], Path], None] | None = None,
+    reused: Mapping[str, Mapping[str, Span]] | None = None,
 ) -> None:
     """Process every clip and assemble the results into clip stores, in the order of `jobs`.
 
@@ -70,8 +71,7 @@ def build(
             `lineage.verify`.
         here: process the clips in this process, without a connection to Ray; see `placement`.
         native: see `pool.run`.
-        reuse: adds those of some clips that earlier runs made to a folder of finished clips; for a
-            single output. See `finished.reuse_clips`.
+        reused: by output, the clips that earlier runs made; see `finished.reuse_clips`.
 
     Raises:
         VSRError: a clip failed; the others stay in `work`.
@@ -86,10 +86,11 @@ def build(
             log.warning("%s: the saved clip %r was damaged, and is made again.", label, clip)
             for name in outputs:
                 writing.forget(work / name, clip)
-    if reuse is not None:
-        reuse(jobs, work / stores.main)
+    spans = {name: (reused or {}).get(name, {}) for name in outputs}
     todo = {
-        clip: job for clip, job in jobs.items() if not writing.is_finished(work / stores.main, clip)
+        clip: job
+        for clip, job in jobs.items()
+        if clip not in spans[stores.main] and not writing.is_finished(work / stores.main, clip)
     }
     drafts = work / _DRAFTS / uuid4().hex
     sink = _StoreSink(stores, work, drafts)
@@ -116,9 +117,10 @@ def build(
                 direct=direct,
                 native=native,
             )
-            join = partial(
-                shard_assembly.join, nodes=list(sink.nodes.values()), drafts=drafts, label=label
-            )
+            nodes = (
+                [] if spans[stores.main] else [*sink.nodes.values()]
+            )  # they may not see the cache
+            join = partial(shard_assembly.join, nodes=nodes, drafts=drafts, label=label)
         if verify is not None:
             verify()
         if len(jobs) >= _MANY_CLIPS:
@@ -126,9 +128,11 @@ def build(
         for name, (out, _) in outputs.items():
             folder = work / name
             clips = [
-                clip for clip in jobs if name == stores.main or writing.is_finished(folder, clip)
+                clip
+                for clip in jobs
+                if name == stores.main or clip in spans[name] or writing.is_finished(folder, clip)
             ]
-            writing.assemble(folder, clips, out, about, join=join)
+            writing.assemble(folder, clips, out, about, join=join, reused=spans[name])
     finally:
         sink.close()
         shutil.rmtree(drafts.parent, ignore_errors=True)

@@ -54,6 +54,7 @@ def card(
     from pipelines.restoring.cost import cost
 
     height, width = pixels("--lr", lr)
+    level = logging.DEBUG if as_json else logging.INFO
     recipe = params.Profile()
     if profile is not None:
         recipe = params.entry(
@@ -70,11 +71,13 @@ def card(
         from pipelines.support import notes
         from pipelines.training.preflight import rehearsal
 
-        log.info("trying a training step of %s; --profile without a `training` skips that", method)
+        log.log(
+            level, "trying a training step of %s; --profile without a `training` skips that", method
+        )
         training = recipe.training or rehearsal.any_recipe(network, (frames, height, width))
         notes.show(rehearsal.rehearse(networks.duplicate(network), training))
     if is_foreign(network):
-        log.info("counting the operations of %s", method)
+        log.log(level, "counting the operations of %s", method)
     counts = cost(network, height, width, frames, size)
     memory, lines = (
         _step_memory(network, recipe)

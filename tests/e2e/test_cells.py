@@ -121,7 +121,7 @@ def test_the_same_network_is_timed_once(project):
         "baselines:\n  twin: {method: bicubic, profile: published, prior: none}",
     )
     said = project.run("dvc", "repro", "measure_baseline@twin-mine")
-    assert "were timed by measure_baseline@bicubic-mine" in said
+    assert "timing of measure_baseline@bicubic-mine" in said
 
 
 def test_a_dvc_without_the_hook_stops_once_and_a_removed_cell_is_not_shown(project):

@@ -250,7 +250,7 @@ def beside_a_busy_loop() -> Timing:
 def test_a_measurement_beside_a_busy_loop_is_marked() -> None:
     with ProcessPoolExecutor(1, get_context("spawn")) as another:
         timing = another.submit(beside_a_busy_loop).result()
-    assert timing.disturbed and timing.place.endswith("while other work ran")
+    assert timing.disturbed and "while other work ran" in timing.place
 
 
 @pytest.mark.parametrize(

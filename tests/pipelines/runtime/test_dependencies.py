@@ -250,6 +250,7 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     assert affected(code, "pipelines/video/vmaf.py") == {
         "stages/score",
         "stages/evaluation.score_clips",
+        "stages/preflight.check",
         "stages/report",
     }
     assert affected(code, "pipelines/synthetic/scene.py") == {"parallax"}

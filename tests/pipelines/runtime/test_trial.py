@@ -31,7 +31,7 @@ def test_a_trial_keeps_the_stages_and_sizes_of_a_study(name, tmp_path):
     assert costs.stages(tried) == costs.stages(whole)
     assert "lite" not in tried.methods  # each stage would parse the unused recipes
     for short, long in zip(costs.trainings(tried), costs.trainings(whole), strict=True):
-        assert (short.iterations, short.batch, short.crop) == (12, long.batch, long.crop)
+        assert (short.iterations, short.batch, short.crop) == (13, long.batch, long.crop)
 
 
 @pytest.mark.parametrize("links", ["copy", "hardlink,copy", "symlink", "reflink,hardlink,copy"])
@@ -86,7 +86,7 @@ def test_a_trial_reaches_the_report_forecasts_and_leaves_nothing(tmp_path):
     project = clone(tmp_path, large).share_forks()
     said = project.run("vsr", "repro", "--trial")
     print(said)
-    assert "[report] done" in said and "step 12/12" in said and "Report:" not in said
+    assert "[report] done" in said and "step 13/13" in said and "Report:" not in said
     assert re.findall(r"\[(\S+)\] done", said)[0] == "check"
     megabytes = float(re.search(r"^ingest .* (\S+) MB$", said, re.MULTILINE)[1])
     assert megabytes == pytest.approx(1000 * 4 * 64 * 96 * 3 / 1e6, rel=0.1)

@@ -206,6 +206,7 @@ def test_the_startup_hook_runs_only_in_our_workspaces(folder, command, runs, tmp
     monkeypatch.setattr(_startup, "in_workspace", _startup.in_workspace.__wrapped__)
     for action in (
         "vsr._startup.prefer_own_packages",
+        "vsr._startup._fork_stages",
         "pipelines.runtime.dvc.hook.prepare",
         "pipelines.runtime.shortcuts.dvc_experiments.install",
     ):

@@ -365,9 +365,9 @@ def test_new_files_state_their_version_and_newer_ones_are_refused(workspace: Pat
     state.put(state.packed(state.load(last)), last)
     state.save(state.load(last), last)
     assert [torch.load(path)["version"] for path in workspace.glob("*last.pt")] == [2, 2]
-    torch.save({"version": 3}, last)
+    torch.save({"version": 4}, last)
     assert refusal(state.newest, last, print) == newer(
-        "training state", last
+        "training state", last, known=3
     )  # although the previous one can be read
 
     manifest = workspace / "data/hr/parallax/manifest.parquet"

@@ -13,6 +13,7 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
+from os.path import splitext
 from pathlib import Path, PurePosixPath
 from typing import Literal
 
@@ -197,7 +198,7 @@ class _Search:
         records = {f"{name}.json" for name in (*entries.folders, *video_names)}
         # G-buffers belong to the frame of their name.
         if is_clip:
-            taken |= {PurePosixPath(name).stem + end for name in frames for end in (".exr", ".npz")}
+            taken |= {splitext(name)[0] + end for name in frames for end in (".exr", ".npz")}
         others = [
             name
             for name in (*entries.folders, *entries.files)
@@ -272,7 +273,7 @@ def _is_image(name: str, frames: Sequence[str]) -> bool:
 
     EXR files count only if the clip's `frames` are EXR files too.
     """
-    suffix = PurePosixPath(name).suffix.lower()
+    suffix = splitext(name)[1].lower()
     return suffix in PICTURES and (suffix != ".exr" or frames[0].lower().endswith(".exr"))
 
 

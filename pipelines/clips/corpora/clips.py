@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import TypeVar, cast
 
 from pipelines import params
@@ -232,9 +233,14 @@ def frame_names(files: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]
     copies beside a series count as other images. EXR files are frames only if there are no other
     images; otherwise they are G-buffers.
     """
+    return _frame_names(tuple(files))
+
+
+@lru_cache(maxsize=8)  # the clips of a large corpus mostly have the same file names
+def _frame_names(files: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     images = [name for name in files if _suffix(name) in PICTURES and _suffix(name) != EXR]
     images = images or [name for name in files if _suffix(name) == EXR]
-    main, *others = _series(images) or [[]]
+    main, *others = _series(tuple(images)) or [()]
     rest = [name for series in others for name in series]
     if len(main) < 2 or not rest:
         return tuple(images), ()
@@ -247,7 +253,7 @@ def frame_names(files: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]
 
 def is_sequence(names: Sequence[str]) -> bool:
     """Whether several of these file names differ only in their numbers."""
-    return any(len(series) > 1 for series in _series(names))
+    return any(len(series) > 1 for series in _series(tuple(names)))
 
 
 def frame_numbers(names: Sequence[str]) -> list[int] | None:
@@ -257,22 +263,24 @@ def frame_numbers(names: Sequence[str]) -> list[int] | None:
     changes. The result is None if the names have no number, are not one series, or differ in more
     than one number.
     """
-    if len(_series(names)) != 1:
+    if len(_series(tuple(names))) != 1:
         return None
     columns = list(zip(*(map(int, _NUMBER.findall(_stem(name))) for name in names), strict=True))
     changing = [column for column in columns if len(set(column)) > 1] or columns[-1:]
     return list(changing[0]) if len(changing) == 1 else None
 
 
-def _series(names: Sequence[str]) -> list[list[str]]:
+@lru_cache(maxsize=8)
+def _series(names: tuple[str, ...]) -> tuple[tuple[str, ...], ...]:
     """Group file names that differ only in their numbers and suffixes, largest group first."""
     groups: dict[object, list[str]] = {}
     for name in names:
         words = tuple(_NUMBER.split(_stem(name)))
         groups.setdefault(words if len(words) > 1 else name, []).append(name)
-    return sorted(
+    ordered = sorted(
         groups.values(), key=lambda series: (len(series), _ends_in_number(series[0])), reverse=True
     )
+    return tuple(map(tuple, ordered))
 
 
 def _shared_numbers(one: Sequence[str], other: Sequence[str]) -> set[int]:
@@ -306,7 +314,7 @@ def numbering_fault(names: Sequence[str]) -> str | None:
     """
     if not names:
         return "has no frames, PNG or other images"
-    main, *others = _series(names)
+    main, *others = _series(tuple(names))
     for series in others:
         if len(_shared_numbers(main, series)) > 1:
             return (

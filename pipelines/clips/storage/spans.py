@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -42,6 +42,18 @@ class Span:
         schema, messages, _ = _index(self.shard)
         for message in messages[self.clip.first : self.clip.first + self.clip.frames]:
             yield pa.ipc.read_record_batch(message, schema)
+
+
+def whole_shard(parts: Sequence[Path | Span]) -> Path | None:
+    """The shard that consists of exactly these clips, in this order; None if there is none."""
+    head, frames = parts[0], 0
+    if not isinstance(head, Span):
+        return None
+    for part in parts:
+        if not isinstance(part, Span) or (part.shard, part.clip.first) != (head.shard, frames):
+            return None
+        frames += part.clip.frames
+    return head.shard if frames == len(_index(head.shard)[1]) else None
 
 
 @lru_cache(maxsize=8)

@@ -28,7 +28,7 @@ from pipelines.clips.storage.layout import (
     is_whole,
     write_manifest,
 )
-from pipelines.clips.storage.spans import MAGIC_BYTES, Span
+from pipelines.clips.storage.spans import MAGIC_BYTES, Span, whole_shard
 from pipelines.support.atomic import atomic_folder, file_name, write
 from pipelines.support.errors import VSRError
 
@@ -107,7 +107,7 @@ class ClipWriter:
         columns = []
         for name, (raw, dtype, shape) in encoded.items():
             hash_array(self._hash, name, dtype, raw, shape)
-            stored = differences(raw) if self._predicted(dtype) else raw
+            stored = differences(raw) if self._is_predicted(dtype) else raw
             columns += [_binary(stored), _shape(shape)]
         self._writer.write_batch(pa.record_batch(columns, schema=self._schema))
         self.frames += 1
@@ -143,11 +143,11 @@ class ClipWriter:
             metadata["scale"] = repr(self._scales[name])
         if self._compress:
             metadata["compression"] = _CODEC
-        if self._predicted(dtype):
+        if self._is_predicted(dtype):
             metadata["predictor"] = "differences"
         return metadata
 
-    def _predicted(self, dtype: str) -> bool:
+    def _is_predicted(self, dtype: str) -> bool:
         return self._compress and dtype == "u1"
 
     def _encode(self, name: str, array: np.ndarray) -> tuple[np.ndarray, str, tuple[int, ...]]:
@@ -263,6 +263,8 @@ def assemble(
             paths = [path for _, path in shard]
             if len(paths) == 1 and isinstance(paths[0], Path):
                 _link(paths[0], building / file)
+            elif unchanged := whole_shard(paths):
+                shutil.copyfile(unchanged, building / file)  # a link would share its damage
             else:
                 shards[building / file] = paths
             first = 0

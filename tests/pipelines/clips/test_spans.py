@@ -8,8 +8,9 @@ from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import ClipAttributes, Store
 
 
+@pytest.mark.parametrize("added", ["a", "k"])  # after the last, earlier shards are copied whole
 @pytest.mark.parametrize("compress", [False, True])
-def test_reused_clips_give_the_same_shards(tmp_path, monkeypatch, compress):
+def test_reused_clips_give_the_same_shards(tmp_path, monkeypatch, compress, added):
     monkeypatch.setattr(writer, "SHARD_BYTES", 9000)
     rng, parts, names = np.random.default_rng(0), tmp_path / "parts", [*"abcdefghijk"]
     for name in names:
@@ -17,7 +18,7 @@ def test_reused_clips_give_the_same_shards(tmp_path, monkeypatch, compress):
             for _ in range(rng.integers(1, 9)):
                 clip.append({"rgb": rng.integers(0, 99, (11, 13, 3), np.uint8)})
             clip.finish(ClipAttributes("test", 25, 11, 13))
-    writer.assemble(parts, names[1:], tmp_path / "old")
+    writer.assemble(parts, [name for name in names if name != added], tmp_path / "old")
     writer.assemble(parts, names, tmp_path / "new")
     old = Store(tmp_path / "old")
     reused = {name: Span(clip, old.path / clip.file) for name, clip in old.clips.items()}

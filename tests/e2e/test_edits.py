@@ -133,6 +133,7 @@ def project(tmp_path_factory):
             "",
         ),
         ("networks/tiny.py", "lookahead = 0", "lookahead = 1", ["net"], "networks/tiny.py"),
+        ("kernel.txt", "1", "3", ["net"], "kernel.txt"),
         ("recipes/methods.yaml", "iterations: 2", "iterations: 9", ["net"], r"iterations\D+2\D+9"),
         ("params.yaml", "start: scratch", "start: scratch, seed: 1", ["net"], "seed"),
         ("params.yaml", "window: 7", "window: 2", ["bicubic", "net"], r"window\D+7\D+2"),

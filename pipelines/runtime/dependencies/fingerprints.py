@@ -18,7 +18,7 @@ import filelock
 
 from pipelines import params
 from pipelines.params import inheritance
-from pipelines.runtime.dependencies import code_deps, imports
+from pipelines.runtime.dependencies import code_deps, imports, named_files
 from pipelines.support import atomic, checkout, user_code
 from pipelines.support.errors import VSRError
 
@@ -61,17 +61,28 @@ def of(path: Path, root: Path) -> dict[str, str]:
         FileNotFoundError: there is no such network, stage, recipe or profile.
         VSRError: a file is not valid Python.
     """
-    if declared := _declared(path, root):
+    if declared := _of_declared_code(path, root):
         return declared
-    return _hashed(_files(path, root), root) | _inherited(root, path).get(path, {})
+    files = _files(path, root)
+    return _hash_files(files, root) | _other_inputs(path, files.values(), root)
 
 
 def content(path: Path, root: Path) -> bytes:
     """The JSON bytes that the fingerprint file at `path` should contain now. Raises like `of`."""
-    return _encoded(of(path, root))
+    return _encode(of(path, root))
 
 
-def _encoded(fingerprint: Mapping[str, str]) -> bytes:
+def _other_inputs(path: Path, files: Iterable[Path], root: Path) -> dict[str, str]:
+    """The entries of a fingerprint besides its source `files`: inherited keys and data files."""
+    if path.parent == PROFILES:
+        return _of_profiles(root).get(path, {})
+    own = root / checkout.NETWORKS
+    if path.parent == NETWORKS and (own / f"{path.stem}.py").is_file():
+        return named_files.of_code((file for file in files if file.is_relative_to(own)), root)
+    return {}
+
+
+def _encode(fingerprint: Mapping[str, str]) -> bytes:
     return f"{json.dumps(fingerprint, indent=0)}\n".encode()
 
 
@@ -106,7 +117,7 @@ def _has_file(network: str, root: Path) -> bool:
     return registers or (checkout.CODE / "models" / own.name).is_file()
 
 
-def _declared(path: Path, root: Path) -> dict[str, str] | None:
+def _of_declared_code(path: Path, root: Path) -> dict[str, str] | None:
     """The fingerprint of a network whose class a profile names, or `_with_metrics`; else None.
 
     It covers the adapter, and either the class's file with the files that it imports, or all of its
@@ -118,7 +129,7 @@ def _declared(path: Path, root: Path) -> dict[str, str] | None:
         return None
     if (reference := _classes(root).get(path.stem)) is None:
         return None
-    fingerprint = _hashed(code_deps.of_network("backbones.adapter", checkout.CODE), root)
+    fingerprint = _hash_files(code_deps.of_network("backbones.adapter", checkout.CODE), root)
     # DVC tracks only a profile's own keys, but it may use the `network` of the first.
     first, *_ = inheritance.networks_of(root / params.FILES["methods"], path.stem)
     fingerprint[params.FILES["methods"].as_posix()] = first.model_dump_json(include={"network"})
@@ -129,11 +140,13 @@ def _with_metrics(corpus: str, root: Path) -> dict[str, str]:
     loaded = params.load(root / "params.yaml")
     if corpus not in loaded.tests.corpora:
         raise FileNotFoundError(f"{root} does not test {corpus}")
-    fingerprint = _cached(STAGES / "score.json", root)
+    fingerprint = _cached_fingerprint(STAGES / "score.json", root)
     for name in sorted(loaded.metrics.keys() & loaded.tests.corpora[corpus].metrics):
         metric = loaded.metrics[name]
         text = metric.model_dump_json(exclude={"label", "decimals", "better"})
-        code = _encoded(_of_user_code(metric.code, root))
+        code = _encode(
+            _of_user_code(metric.code, root) | named_files.of_options(metric.options, root)
+        )
         fingerprint[METRIC + name] = hashlib.sha256(text.encode() + code).hexdigest()
     return fingerprint
 
@@ -143,8 +156,10 @@ def _of_user_code(reference: str, root: Path) -> dict[str, str]:
     fingerprint = {}
     with suppress(VSRError):  # a missing or broken file stops only the stages that import it
         if file := user_code.file_of(place, root):
-            for module, source in sorted(user_code.Repository(file).files.items()):
+            sources = user_code.Repository(file).files
+            for module, source in sorted(sources.items()):
                 fingerprint[module] = imports.analyse(module, source).digest
+            fingerprint |= named_files.of_code(sources.values(), root)
         else:
             digests = "".join(map(_digest, user_code.installed_files(place)))
             fingerprint[place] = hashlib.sha256(digests.encode()).hexdigest()
@@ -160,7 +175,7 @@ def _content_or_draft(path: Path, root: Path) -> bytes:
         return content(path, root)
     except VSRError:
         if path.parent == NETWORKS and (root / checkout.NETWORKS / f"{path.stem}.py").is_file():
-            return _encoded({})
+            return _encode({})
         raise
 
 
@@ -180,22 +195,23 @@ def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
     }
 
 
-def _inherited(root: Path, only: Path | None = None) -> dict[Path, dict[str, str]]:
-    """The hash of each training recipe that may inherit keys, by the path of its fingerprint.
+def _of_profiles(root: Path) -> dict[Path, dict[str, str]]:
+    """What DVC does not track of each profile, by the path of its fingerprint.
 
-    DVC tracks only the keys that a recipe writes out. `only` skips the work for another kind of path.
+    That is a training recipe that may inherit keys, and the files that a user's options name.
     """
-    if (only and only.parent != PROFILES) or not (root / params.FILES["methods"]).is_file():
+    if not (root / params.FILES["methods"]).is_file():
         return {}
-    return {
-        PROFILES / f"{method}.{name}.json": {
-            params.FILES["methods"].as_posix(): _digest_of(profile.training)
-        }
-        for method, profiles in params.load(root / "params.yaml").methods.items()
-        for name, profile in profiles.items()
-        if profile.training
-        and (profile.training.inherits or profile.training.within_shots is not None)
-    }
+    entries = {}
+    for method, profiles in params.load(root / "params.yaml").methods.items():
+        is_own = not (checkout.CODE / "models" / f"{method}.py").is_file()
+        for name, profile in profiles.items():
+            entry = named_files.of_options(profile.options, root) if is_own else {}
+            training = profile.training
+            if training and (training.inherits or training.within_shots is not None):
+                entry[params.FILES["methods"].as_posix()] = _digest_of(training)
+            entries[PROFILES / f"{method}.{name}.json"] = entry
+    return entries
 
 
 def _digest_of(training: params.Training) -> str:
@@ -205,7 +221,7 @@ def _digest_of(training: params.Training) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
+def _hash_files(files: Mapping[str, Path], root: Path) -> dict[str, str]:
     return {
         _relative(file, root): digest
         for module, file in files.items()
@@ -238,31 +254,30 @@ def edited(paths: Iterable[Path], root: Path) -> list[str]:
         with suppress(ValueError):
             written = json.loads((root / path).read_text())
         try:
-            files |= {file for file, _ in written.items() ^ _cached(path, root).items()}
+            files |= {file for file, _ in written.items() ^ _cached_fingerprint(path, root).items()}
         except FileNotFoundError:
             files.add(f"{path.stem}.py")
     return sorted(files)
 
 
-def _cached(path: Path, root: Path) -> dict[str, str]:
+def _cached_fingerprint(path: Path, root: Path) -> dict[str, str]:
     """Compute a fingerprint like `of`, cached until one of its source files changes.
 
     A stage needs each fingerprint three times.
     """
-    if declared := _declared(path, root):
+    if declared := _of_declared_code(path, root):
         return declared
-    inherited = _inherited(root, path).get(path, {})
     with suppress(KeyError, OSError):
         contents, fingerprint = _checked[root / path]
         if all(file.read_bytes() == content for file, content in contents.items()):
-            return fingerprint | inherited
+            return fingerprint | _other_inputs(path, contents, root)
     recall(root)
     files = _files(path, root)
     _checked[root / path] = (
         {file: file.read_bytes() for file in files.values()},
-        _hashed(files, root),
+        _hash_files(files, root),
     )
-    return _checked[root / path][1] | inherited
+    return _checked[root / path][1] | _other_inputs(path, files.values(), root)
 
 
 @imports.snapshot()
@@ -281,12 +296,12 @@ def write(root: Path) -> list[Path]:
     wanted = {path: _content_or_draft(path, root) for path in _paths(root)}
     modules_by_path = _degradation_modules(root)
     contents = {
-        modules: _hashed(code_deps.of_modules(modules, checkout.CODE), root)
+        modules: _hash_files(code_deps.of_modules(modules, checkout.CODE), root)
         for modules in set(modules_by_path.values())
     }
-    inherited = _inherited(root)
+    untracked = _of_profiles(root)
     wanted |= {
-        path: _encoded(contents[modules] | inherited.get(path, {}))
+        path: _encode(contents[modules] | untracked.get(path, {}))
         for path, modules in modules_by_path.items()
     }
     (root / _LOCK).parent.mkdir(exist_ok=True)

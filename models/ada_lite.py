@@ -80,14 +80,14 @@ class AdaLite(LiteNetwork):
 
     def learn(self, clip: Tensor, *, flow: Tensor | None = None) -> dict[str, Tensor]:  # type: ignore[override]
         """See `Network`. Also returns `between`, all frames at LR resolution, (N, 2T - 1, 3, h, w)."""
-        between, inputs = self._interpolated(clip, flow)
+        between, inputs = self._interpolate(clip, flow)
         return {"restored": self.upsample_frames(self.upsample, inputs, True), "between": between}
 
     def stream(self, clip: Tensor, *, flow: Tensor | None = None) -> Iterator[Tensor]:  # type: ignore[override]
         """See `RecurrentNetwork.stream`."""
-        return starmap(self.upsample, self._interpolated(clip, flow)[1])
+        return starmap(self.upsample, self._interpolate(clip, flow)[1])
 
-    def _interpolated(
+    def _interpolate(
         self, clip: Tensor, flow: Tensor | None
     ) -> tuple[Tensor, Iterator[tuple[Tensor, ...]]]:
         """The LR clip at twice the frame rate, and the result of `propagate` for it."""

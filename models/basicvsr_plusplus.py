@@ -138,12 +138,12 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
     ) -> tuple[Iterator[Tensor], Tensor, range]:
         """The arguments of `restore` at the scale 1, where flow is that of downscaled frames."""
         kept = kept or range(clip.shape[1])
-        padded = _padded(clip)
+        padded = _pad_clip(clip)
         small = F.interpolate(
             padded.flatten(0, 1), scale_factor=1 / REDUCTION, mode="bicubic"
         ).unflatten(0, clip.shape[:2])
         if "flow" in self.priors:
-            given = _padded(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS))
+            given = _pad_clip(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS))
             flow = (
                 F.avg_pool2d(given.flatten(0, 1), REDUCTION).unflatten(0, clip.shape[:2])
                 / REDUCTION
@@ -172,7 +172,7 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
         )
 
 
-def _padded(clip: Tensor) -> Tensor:
+def _pad_clip(clip: Tensor) -> Tensor:
     """(N, T, C, H, W) with its last row and column repeated, up to multiples of `REDUCTION`."""
     below, right = (-side % REDUCTION for side in clip.shape[-2:])
     return F.pad(clip.flatten(0, 1), (0, right, 0, below), mode="replicate").unflatten(

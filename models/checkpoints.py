@@ -268,7 +268,7 @@ class _Named(dict[str, Tensor]):
     identity: Identity
 
 
-def _named(content: object) -> _Named | None:
+def _named_parameters(content: object) -> _Named | None:
     """The parameters of a `state_dict()` whose metadata name a network that they still fit."""
     modules = getattr(content, "_metadata", None)
     for prefix, entries in modules.items() if isinstance(modules, Mapping) else ():
@@ -426,7 +426,7 @@ def _unwrap(
     ):
         return
     seen.add(id(content))
-    if named := _named(content):
+    if named := _named_parameters(content):
         yield keys, named
         return
     content = (

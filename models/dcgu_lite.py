@@ -101,7 +101,9 @@ class DCGULite(LiteNetwork):
         if self.head is not None:
             return torch.stack(list(self.stream(clip, size, flow=flow, kept=kept)), dim=1)
         size = output_size(self, clip, size)
-        inputs = self._scaled(clip, self.flows(clip, flow), size, kept or range(clip.shape[1]))
+        inputs = self._propagate_at_scale(
+            clip, self.flows(clip, flow), size, kept or range(clip.shape[1])
+        )
         return self.upsample_frames(partial(self._base, size), inputs, batched=True)
 
     def stream(
@@ -117,8 +119,10 @@ class DCGULite(LiteNetwork):
         kept = kept or range(clip.shape[1])
         flows = self.flows(clip, flow)
         if self.head is None:
-            return starmap(partial(self._base, size), self._scaled(clip, flows, size, kept))
-        inputs = self._scaled(clip, flows, size, range(kept.stop))
+            return starmap(
+                partial(self._base, size), self._propagate_at_scale(clip, flows, size, kept)
+            )
+        inputs = self._propagate_at_scale(clip, flows, size, range(kept.stop))
         bases = []
 
         def features() -> Iterator[Tensor]:
@@ -131,7 +135,7 @@ class DCGULite(LiteNetwork):
         frames = (bases.pop() + residual / GAIN for residual in residuals)
         return (frame for t, frame in enumerate(frames) if t in kept)
 
-    def _scaled(
+    def _propagate_at_scale(
         self, clip: Tensor, flows: tuple[Tensor, Tensor], size: Size, kept: range
     ) -> Iterator[tuple[Tensor, ...]]:
         """`propagate`, with trunks that are told the scale."""

@@ -150,16 +150,18 @@ class IconVSR(RecurrentNetwork):
             ValueError: the clip is too short, or its frames are too small to be padded to multiples
                 of 4; or see `flows`.
         """
-        padded, flow = self._padded(clip, flow)
-        return _cropped(super().forward(padded, flow=flow, kept=kept), clip)
+        padded, flow = self._pad_inputs(clip, flow)
+        return _crop_padding(super().forward(padded, flow=flow, kept=kept), clip)
 
     def stream(
         self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
     ) -> Iterator[Tensor]:
-        padded, flow = self._padded(clip, flow)
-        return (_cropped(frame, clip) for frame in super().stream(padded, flow=flow, kept=kept))
+        padded, flow = self._pad_inputs(clip, flow)
+        return (
+            _crop_padding(frame, clip) for frame in super().stream(padded, flow=flow, kept=kept)
+        )
 
-    def _padded(self, clip: Tensor, flow: Tensor | None) -> tuple[Tensor, Tensor | None]:
+    def _pad_inputs(self, clip: Tensor, flow: Tensor | None) -> tuple[Tensor, Tensor | None]:
         self.check_length(clip)
         if "flow" in self.priors:
             flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), MULTIPLE)
@@ -212,6 +214,6 @@ class IconVSR(RecurrentNetwork):
         return dict(zip(keyframes, [*first, *second], strict=True))
 
 
-def _cropped(restored: Tensor, clip: Tensor) -> Tensor:
+def _crop_padding(restored: Tensor, clip: Tensor) -> Tensor:
     """Restored frames without the padding of their LR clip."""
     return restored[..., : 4 * clip.shape[-2], : 4 * clip.shape[-1]]

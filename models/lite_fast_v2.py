@@ -72,16 +72,16 @@ class LiteFastV2(OnlineNetwork):
 
     def step(self, frame: Tensor, state: State | None) -> tuple[Tensor, State]:
         """See `OnlineNetwork`."""
-        even = _even(frame)
+        even = _pad_to_even(frame)
         luma = to_luma(even.to(self.bicubic.dtype))
         warped = lite.warp_estimate(state[0], half_size_flow(luma, state[1])) if state else None
         estimate, *residuals = self.correct(even, luma, warped)
-        return _cropped(_composed(even, *residuals), frame), (estimate, luma)
+        return _crop_padding(_compose_frames(even, *residuals), frame), (estimate, luma)
 
     def learn(self, clip: Tensor, **inputs: Tensor) -> dict[str, Tensor]:
         """See `Network`. All flow is found in one batch, and training has a `rehearsal`."""
         count, length = clip.shape[:2]
-        even = _even(clip.transpose(0, 1).flatten(0, 1))
+        even = _pad_to_even(clip.transpose(0, 1).flatten(0, 1))
         luma = to_luma(even.to(self.bicubic.dtype))
         frames, lumas = even.split(count), luma.split(count)
 
@@ -102,8 +102,8 @@ class LiteFastV2(OnlineNetwork):
         for t in range(length):
             estimate, *residuals = advance(estimate, t - 1 if t else 1, t)
             outputs.append(residuals)
-        restored = _composed(even, *map(torch.cat, zip(*outputs, strict=True)))
-        return {"restored": _cropped(restored, clip).unflatten(0, (-1, count)).transpose(0, 1)}
+        restored = _compose_frames(even, *map(torch.cat, zip(*outputs, strict=True)))
+        return {"restored": _crop_padding(restored, clip).unflatten(0, (-1, count)).transpose(0, 1)}
 
     def correct(
         self, frame: Tensor, luma: Tensor, warped: Tensor | None
@@ -134,16 +134,16 @@ class LiteFastV2(OnlineNetwork):
         return base + detail, detail, colours
 
 
-def _composed(frames: Tensor, detail: Tensor, colours: Tensor) -> Tensor:
+def _compose_frames(frames: Tensor, detail: Tensor, colours: Tensor) -> Tensor:
     """The restored frames (N, 3, 4h, 4w), from the results of `LiteFastV2.correct`."""
     corrected = torch.add(frames.float(), F.pixel_shuffle(colours.contiguous(), 2), alpha=1 / GAIN)
     return torch.add(imresize(corrected, 2), lite.unpack(detail), alpha=1 / GAIN)
 
 
-def _even(frames: Tensor) -> Tensor:
+def _pad_to_even(frames: Tensor) -> Tensor:
     """Frames (N, 3, h, w) with the last pixel of an odd side repeated."""
     return F.pad(frames, (0, frames.shape[-1] % 2, 0, frames.shape[-2] % 2), mode="replicate")
 
 
-def _cropped(restored: Tensor, lr: Tensor) -> Tensor:
+def _crop_padding(restored: Tensor, lr: Tensor) -> Tensor:
     return restored[..., : 2 * lr.shape[-2], : 2 * lr.shape[-1]]

@@ -133,7 +133,7 @@ class LiteVideoV2(ChunkedNetwork):
         # Entry t aligns frame t with frame t+1. After the last frame, nothing is aligned.
         onward = [*pyramid_flow(clip).unbind(1), torch.zeros_like(clip[:, 0, :2])]
 
-        body = partial(_shifted, self.backward_trunk.body, octaves * self.backward_shift)
+        body = partial(_run_shifted, self.backward_trunk.body, octaves * self.backward_shift)
         back = [*map(invert, onward[:-1]), None]
         order = reversed(range(len(back)))
         inputs = (Inputs(self.prepare(clip[:, t]), back[t], (), body) for t in order)
@@ -142,7 +142,7 @@ class LiteVideoV2(ChunkedNetwork):
         stored = torch.float32 if self.training else torch.float16
         contexts = [(step.features.to(stored), step.detail.to(stored)) for step in steps]
 
-        body = partial(_shifted, self.forward_trunk.body, octaves * self.forward_shift)
+        body = partial(_run_shifted, self.forward_trunk.body, octaves * self.forward_shift)
         flows = [state[2] if state else None, *onward]
         inputs = (
             Inputs(self.prepare(clip[:, t]), flows[t], contexts.pop(), body) for t in range(count)
@@ -172,15 +172,15 @@ class LiteVideoV2(ChunkedNetwork):
         luma, correction, colours = outputs.split([PHASES, PHASES, 3 * COARSE**2], dim=1)
         luma = lite.unpack(torch.add(luma, correction, alpha=octaves) + step.detail)
         colours = F.pixel_shuffle(colours.contiguous(), COARSE)
-        residual = _resized(colours, size) + _resized(luma, size)
+        residual = _resize_planes(colours, size) + _resize_planes(luma, size)
         return torch.add(imresize_to(frame.float(), size), residual, alpha=1 / GAIN)
 
 
-def _shifted(blocks: nn.Module, shift: Tensor, x: Tensor) -> Tensor:
+def _run_shifted(blocks: nn.Module, shift: Tensor, x: Tensor) -> Tensor:
     """Run blocks on features (N, C, h, w) plus a shift (C,)."""
     shift = shift[:, None, None]
     return blocks(x + shift if torch.is_grad_enabled() else x.add_(shift))
 
 
-def _resized(planes: Tensor, size: Size) -> Tensor:
+def _resize_planes(planes: Tensor, size: Size) -> Tensor:
     return planes if planes.shape[-2:] == size else imresize_to(planes, size)

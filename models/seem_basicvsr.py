@@ -115,7 +115,7 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork, OwnInitialisation):
         Raises:
             ValueError: the masks are missing or do not match the clip; or see `flows`.
         """
-        return self.restore(*self._guided(clip, masks, flow, kept))
+        return self.restore(*self._refine_features(clip, masks, flow, kept))
 
     def stream(
         self,
@@ -126,9 +126,9 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork, OwnInitialisation):
         kept: range | None = None,
     ) -> Iterator[Tensor]:
         """See `RecurrentNetwork.stream`."""
-        return self._upsampled(*self._guided(clip, masks, flow, kept))
+        return self._upsampled(*self._refine_features(clip, masks, flow, kept))
 
-    def _guided(
+    def _refine_features(
         self, clip: Tensor, masks: Tensor | None, flow: Tensor | None, kept: range | None
     ) -> tuple[Iterator[Tensor], Tensor, range]:
         """The arguments of `restore`, with features that SEEM has refined."""

@@ -73,7 +73,9 @@ class SEEMLite(LiteNetwork):
         kept: range | None = None,
     ) -> Tensor:
         """See `SEEMBasicVSR.forward`."""
-        return self.upsample_frames(self.upsample, self._guided(clip, masks, flow, kept), True)
+        return self.upsample_frames(
+            self.upsample, self._propagate_with_masks(clip, masks, flow, kept), True
+        )
 
     def stream(
         self,
@@ -84,9 +86,9 @@ class SEEMLite(LiteNetwork):
         kept: range | None = None,
     ) -> Iterator[Tensor]:
         """See `RecurrentNetwork.stream`."""
-        return starmap(self.upsample, self._guided(clip, masks, flow, kept))
+        return starmap(self.upsample, self._propagate_with_masks(clip, masks, flow, kept))
 
-    def _guided(
+    def _propagate_with_masks(
         self, clip: Tensor, masks: Tensor | None, flow: Tensor | None, kept: range | None
     ) -> Iterator[tuple[Tensor, ...]]:
         """`propagate`, with SEEM around the residual blocks."""

@@ -35,9 +35,9 @@ class UNetDiscriminator(Network):
         one, two, four, eight = (channels * factor for factor in (1, 2, 4, 8))
         self.conv0 = nn.Conv2d(3, one, 3, padding=1)
         self.conv1, self.conv2, self.conv3 = (
-            _downsampling(one, two),
-            _downsampling(two, four),
-            _downsampling(four, eight),
+            _downsampling_layer(one, two),
+            _downsampling_layer(two, four),
+            _downsampling_layer(four, eight),
         )
         self.conv4, self.conv5, self.conv6 = _conv(eight, four), _conv(four, two), _conv(two, one)
         self.conv7, self.conv8 = _conv(one, one), _conv(one, one)
@@ -54,7 +54,7 @@ class UNetDiscriminator(Network):
         return self.conv9(_leaky_relu(self.conv8(_leaky_relu(self.conv7(x)))))
 
 
-def _downsampling(inputs: int, outputs: int) -> nn.Module:
+def _downsampling_layer(inputs: int, outputs: int) -> nn.Module:
     return spectral_norm(nn.Conv2d(inputs, outputs, 4, stride=2, padding=1, bias=False))
 
 

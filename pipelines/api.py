@@ -93,7 +93,7 @@ def restore(
     """
     model = model if isinstance(model, Model) else load(model)
     clip = _clip(frames, "restore", deep=not model.network.priors)
-    restorer = Restorer(model, _checked(options))
+    restorer = Restorer(model, _check_options(options))
     sizes = restorer.sizes(clip)
     for note in sizes.notes:
         say(f"{note}.")
@@ -117,7 +117,7 @@ def restore_files(
         VSRError: the footage cannot be read, or does not fit the options or the network.
     """
     model = model if isinstance(model, Model) else load(model)
-    return restore_command.restore_files(model, source, destination, _checked(options))
+    return restore_command.restore_files(model, source, destination, _check_options(options))
 
 
 @converting
@@ -297,7 +297,7 @@ def _left_out(scores: Sequence[ClipScore]) -> list[str]:
     ]
 
 
-def _checked(options: Options | None) -> FileOptions:
+def _check_options(options: Options | None) -> FileOptions:
     """A caller's options, with the lower bounds that the command line enforces."""
     given = vars(options or Options())
     checked = FileOptions(**{name: given[name] for name in given.keys() & vars(FileOptions())})

@@ -46,12 +46,16 @@ def _profiles(name: str) -> tuple[Path, list[Profile]]:
     return root, inheritance.networks_of(files.local(root / recipes), name)
 
 
-def _declared(name: str) -> Callable[[Options], Network] | None:
+def _declared_constructor(name: str) -> Callable[[Options], Network] | None:
     root, profiles = _profiles(name)
-    return partial(_adapted, name, root, profiles[0]) if profiles and profiles[0].network else None
+    return (
+        partial(_create_adapter, name, root, profiles[0])
+        if profiles and profiles[0].network
+        else None
+    )
 
 
-def _adapted(name: str, root: Path, profile: Profile, options: Options) -> Network:
+def _create_adapter(name: str, root: Path, profile: Profile, options: Options) -> Network:
     """Create the class that a profile names. `options` replace its `arguments`."""
     from models.backbones.adapter import adapt
 
@@ -102,7 +106,7 @@ def _variants(name: str) -> Iterator[Options]:
 
 
 frozen.locate_with(_locate)
-registry.declare_with(_declared)
+registry.declare_with(_declared_constructor)
 
 
 def create(name: str, **options: object) -> Network:

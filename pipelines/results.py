@@ -154,7 +154,7 @@ class Restored(Record):
         return f"data/restored/{self.method}/{self.corpus}/{self.degradation}"
 
     @model_validator(mode="after")
-    def _explained(self) -> Restored:
+    def _require_reason(self) -> Restored:
         if not self.applicable and not self.reason:
             raise ValueError("'reason' must say why the method is not applicable")
         return self
@@ -471,9 +471,9 @@ def _read(folder: Path, name: str) -> dict[str, object]:
     try:
         content = json.loads((folder / name).read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
-        raise _damaged(folder, f"{name}: {error}") from error
+        raise _damage_error(folder, f"{name}: {error}") from error
     if not isinstance(content, dict):
-        raise _damaged(folder, f"{name} is not a mapping")
+        raise _damage_error(folder, f"{name} is not a mapping")
     check_version(
         "result" if name == METRICS else "measurement",
         folder / name,
@@ -488,12 +488,12 @@ def _parse(kind: type[T], content: object, folder: Path, name: str) -> T:
         return kind.model_validate(content)
     except ValidationError as error:
         fault = error.errors()[0]
-        raise _damaged(
+        raise _damage_error(
             folder, f"{'.'.join(map(str, fault['loc'])) or name}: {fault['msg']}"
         ) from error
 
 
-def _damaged(folder: Path, fault: str) -> VSRError:
+def _damage_error(folder: Path, fault: str) -> VSRError:
     return VSRError(
         f"the result in {folder} is damaged ({fault}): delete the folder and run `vsr repro`."
     )

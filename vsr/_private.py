@@ -25,7 +25,7 @@ __path__ = [str(_CODE)]  # makes this module the parent of the packages in that 
 
 def import_own(name: str) -> ModuleType:
     """Import a module of this project, such as `pipelines.api`, and never the user's of that name."""
-    return importlib.import_module(_redirected(name))
+    return importlib.import_module(_private_name(name))
 
 
 def _is_free(package: str) -> bool:
@@ -47,7 +47,7 @@ _PRIVATE = (
 )
 
 
-def _redirected(name: str) -> str:
+def _private_name(name: str) -> str:
     return _PREFIX + name if name.partition(".")[0] in _PRIVATE else name
 
 
@@ -55,7 +55,7 @@ def _import(
     name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0
 ) -> ModuleType:
     """The `__import__` of private modules."""
-    target = name if level else _redirected(name)
+    target = name if level else _private_name(name)
     module = builtins.__import__(target, globals, locals, fromlist, level)
     if fromlist or target == name:
         return module

@@ -22,7 +22,7 @@ from benchmarks.support.timing import best
 from pipelines import params
 from pipelines.runtime.dvc import repro
 from pipelines.runtime.ray.cluster import connect
-from pipelines.runtime.shortcuts import VARIABLE, fork_server
+from pipelines.runtime.shortcuts import fork_server
 from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.runtime.shortcuts.loopback import on_loopback
 from pipelines.runtime.shortcuts.ray_train import LeanTrainer
@@ -30,13 +30,6 @@ from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 
 # Ray's dashboard asks the metadata services of clouds. A closed port keeps that on this machine.
 _OFFLINE = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
-_READING = {
-    "run key": "lineage.verify(lineage.stage('degrade@parallax-bi_x4', ROOT))",
-    "plan": "graph = stage_graph.StageGraph(ROOT); graph.changed(graph.needs)",
-}
-_IMPORTS = (
-    "from pipelines.params import ROOT; from pipelines.runtime.dvc import lineage, stage_graph"
-)
 
 
 def main() -> None:
@@ -45,9 +38,6 @@ def main() -> None:
     python = partial(_run, sys.executable)
     stage = "repro", "--single-item", "--force", "code"
     _compare("dvc_command", lambda on: python("-m", repro.DVC if on else "dvc", *stage))
-    _compare("dvc_read_cache, DVC", lambda on: python("-m", repro.DVC, *stage, shortcuts=on))
-    for name, program in _READING.items():
-        _compare(f"dvc_read_cache, {name}", partial(_read, program))
     _compare("local_ray", _cluster)
     with connect():
         pythons = sys.executable, str(fork_server.forked_python())
@@ -60,15 +50,8 @@ def _compare(patch: str, use: Callable[[bool], None]) -> None:
     print(f"{patch:<24}{plain:6.2f} s without, {patched:6.2f} s with", flush=True)
 
 
-def _run(*command: str, shortcuts: bool = True) -> None:
-    environment = os.environ | {VARIABLE: str(int(shortcuts))}
-    subprocess.run(
-        command, cwd=params.workspace(), env=environment, stdout=subprocess.DEVNULL, check=True
-    )
-
-
-def _read(program: str, patched: bool) -> None:
-    _run(sys.executable, "-c", f"{_IMPORTS}; {program}", shortcuts=patched)
+def _run(*command: str) -> None:
+    subprocess.run(command, cwd=params.workspace(), stdout=subprocess.DEVNULL, check=True)
 
 
 def _cluster(patched: bool) -> None:

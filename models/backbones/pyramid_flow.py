@@ -63,8 +63,8 @@ def half_size_flow(current: Tensor, previous: Tensor) -> Tensor:
         (N, 2, h, w) in pixels of that grid, (right, down).
     """
     with full_precision(current.device):
-        flow = _coarse_to_fine(_halved(_binomial(current)), _halved(_binomial(previous)))
-        return _refined(current, previous, _refined(current, previous, flow))
+        flow = _coarse_to_fine(_halve(_binomial(current)), _halve(_binomial(previous)))
+        return _refine_step(current, previous, _refine_step(current, previous, flow))
 
 
 def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
@@ -73,23 +73,23 @@ def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
     # On the frames themselves, bilinear warping and central differences lose the finest detail,
     # which the last tenth of a pixel depends on.
     upscaled = imresize(current, 2), imresize(previous, 2)
-    return _refined(*upscaled, _refined(*upscaled, flow))
+    return _refine_step(*upscaled, _refine_step(*upscaled, flow))
 
 
 def _coarse_to_fine(current: Tensor, previous: Tensor) -> Tensor:
     """A first estimate of the flow of `_of_pairs`, from the pyramids of the images."""
     levels = [torch.cat([current, previous], dim=1)]
     for _ in range(COARSE_LEVELS):
-        levels.append(_halved(_binomial(levels[-1])))
+        levels.append(_halve(_binomial(levels[-1])))
     flow = torch.zeros_like(levels[-1])
     for coarse, finer in zip(levels[:0:-1], levels[-2::-1], strict=True):
         for _ in range(2):
-            flow = _searched(coarse[:, :1], coarse[:, 1:], flow, exposure=True)
+            flow = _search_step(coarse[:, :1], coarse[:, 1:], flow, exposure=True)
         flow = 2 * upsample_x2_like(flow, finer)
-    return _searched(current, previous, flow, exposure=False)
+    return _search_step(current, previous, flow, exposure=False)
 
 
-def _searched(current: Tensor, previous: Tensor, flow: Tensor, exposure: bool) -> Tensor:
+def _search_step(current: Tensor, previous: Tensor, flow: Tensor, exposure: bool) -> Tensor:
     """One step for flow (N, 2, h, w) on images (N, 1, h, w), in wide windows.
 
     With `exposure`, local changes of brightness are ignored. Along an edge, which fixes only one
@@ -102,18 +102,18 @@ def _searched(current: Tensor, previous: Tensor, flow: Tensor, exposure: bool) -
         box_filter(each, WINDOW) for each in _products(current + warped, error, flow, 1)
     )
     damping = DAMPING + RELATIVE_DAMPING * (xx + yy)
-    return _solved(xx, xy, yy, x, y, damping, box_filter(flow, WINDOW), flow)
+    return _solve(xx, xy, yy, x, y, damping, box_filter(flow, WINDOW), flow)
 
 
-def _refined(current: Tensor, previous: Tensor, flow: Tensor) -> Tensor:
+def _refine_step(current: Tensor, previous: Tensor, flow: Tensor) -> Tensor:
     """One step for flow (N, 2, h, w) on images (N, 1, 2h, 2w), in narrow windows."""
     fine = F.interpolate(flow, scale_factor=2, mode="bilinear")
     warped = flow_warp(previous, 2 * fine, "border")
     xx, xy, yy, x, y = (
-        _binomial(box_filter(_halved(each), 3))
+        _binomial(box_filter(_halve(each), 3))
         for each in _products(current + warped, current - warped, fine, 2)
     )
-    return _solved(xx, xy, yy, x, y, DAMPING, flow, flow)
+    return _solve(xx, xy, yy, x, y, DAMPING, flow, flow)
 
 
 def _products(both: Tensor, error: Tensor, flow: Tensor, pixels: int) -> Iterator[Tensor]:
@@ -128,7 +128,7 @@ def _products(both: Tensor, error: Tensor, flow: Tensor, pixels: int) -> Iterato
     return (a * b for a, b in ((dx, dx), (dx, dy), (dy, dy), (dx, target), (dy, target)))
 
 
-def _solved(
+def _solve(
     xx: Tensor,
     xy: Tensor,
     yy: Tensor,
@@ -154,7 +154,7 @@ def _binomial(x: Tensor) -> Tensor:
     return x / 16
 
 
-def _halved(x: Tensor) -> Tensor:
+def _halve(x: Tensor) -> Tensor:
     """The means of 2x2 pixels of (N, C, H, W). An odd side has its last pixel repeated."""
     height, width = x.shape[-2:]
     if height % 2 or width % 2:

@@ -90,7 +90,7 @@ def read(path: Path) -> tuple[object, dict[str, str]]:
     if other := _other_kind(path, head):
         raise ValueError(f"{path} is {other}.")
     if head.startswith(b"PK\3\4") or _LEGACY in head[:32]:
-        return _pickled(path), {}
+        return _load_pickle(path), {}
     if path.suffix.lower() == ".safetensors":
         return _safetensors(path)
     kind = (
@@ -133,7 +133,7 @@ def _safetensors(path: Path) -> tuple[object, dict[str, str]]:
         ) from error
 
 
-def _pickled(path: Path) -> object:
+def _load_pickle(path: Path) -> object:
     try:
         with path.open("rb") as file, warnings.catch_warnings():
             warnings.simplefilter("ignore")  # about protocols and the source code of classes

@@ -344,7 +344,7 @@ def create(name: str, **options: object) -> Network:
     if network.pad_to > 1:
         for method in ("forward", "step") if hasattr(network, "unroll") else ("forward",):
             if callable(call := getattr(network, method, None)):
-                setattr(network, method, functools.partial(_padded, network.pad_to, call))
+                setattr(network, method, functools.partial(_call_padded, network.pad_to, call))
     if any(map(nn.parameter.is_lazy, network.parameters())):
         with _foreign_code(f"the lazy layers of {name} cannot be created"), torch.no_grad():
             network.eval()(torch.zeros(1, network.window or max(2, network.min_frames), 3, 64, 64))
@@ -407,7 +407,7 @@ def pad_frames(frames: Tensor, below: int, right: int) -> Tensor:
     return F.pad(frames.flatten(0, -4), (0, right, 0, below), mode).unflatten(0, frames.shape[:-3])
 
 
-def _padded(
+def _call_padded(
     multiple: int, call: Callable[..., Any], frames: Tensor, *rest: Any, **inputs: Any
 ) -> Any:
     """Call `forward` or `step` on frames and priors padded to a multiple, and crop the result."""

@@ -79,13 +79,13 @@ def run_both(
         try:
             # Threads that start later get the number that was set last, so this one ends last.
             with limit_threads(threads - threads // 2):
-                return list(first), _taken(running.result())
+                return list(first), _consume(running.result())
         except BaseException:
             interrupted.set()
             raise
 
 
-def _taken(items: list[Item]) -> Iterator[Item]:
+def _consume(items: list[Item]) -> Iterator[Item]:
     """The items, each of which is freed after its use."""
     while items:
         yield items.pop(0)

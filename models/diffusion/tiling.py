@@ -147,7 +147,7 @@ def tiled(
                 output = torch.empty(shape, dtype=result.dtype, device=place)
             _crop(output, whole, kept).copy_(result)
         if gathered:
-            known.append(_pooled(gathered))
+            known.append(_pool_moments(gathered))
     return output
 
 
@@ -165,7 +165,7 @@ def _crop(tensor: Tensor, covers: tuple[range, range], wanted: tuple[range, rang
     return tensor
 
 
-def _pooled(tiles: Sequence[tuple[float, Moments]]) -> Moments:
+def _pool_moments(tiles: Sequence[tuple[float, Moments]]) -> Moments:
     """The moments of a frame from those of its tiles with their shares of it, by the law of total
     variance.
     """

@@ -10,7 +10,6 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from itertools import product
-from typing import NamedTuple
 
 import torch
 from torch import Tensor, nn
@@ -22,19 +21,17 @@ from models.common.blocks import LeakyConv2d, full_precision, leaky_relu
 from models.common.registry import check_booleans, check_positive, unknown_name
 from models.common.resize import imresize_to
 from models.common.warp import flow_warp
-from models.heads.coordinates import MAX_TRAINED_SCALE, Axis, axis, clip_cells
+from models.heads.coordinates import MAX_TRAINED_SCALE, clip_cells
+from models.heads.dcgu_geometry import Plan, linear_taps, make_plan, window_offsets
 from models.heads.deformable import DeformableSampling
 from models.heads.dilation import degrid, dilated
 from models.heads.metasr import MetaSR
 from models.heads.mlp import MLP
 from models.heads.patches import (
-    AxisGroup,
     PixelGroup,
     assemble,
     corresponding_pixels,
     extract_patches,
-    group_axis,
-    group_pixels,
     join,
     pad_reflect,
     patch_of_pixels,
@@ -80,24 +77,6 @@ FILTER_TABLE = 2**27
 """Maximum number of precomputed filter weights: enough for 80,000 distinct sub-pixel offsets at the
 published sizes.
 """
-
-
-class Plan(NamedTuple):
-    """Sampling geometry that all frames of a clip share."""
-
-    size: Size
-    rows: Axis
-    columns: Axis
-    row_groups: list[AxisGroup]
-    column_groups: list[AxisGroup]
-    pixel_groups: list[list[PixelGroup]]
-    """For every row group, one for each column group."""
-    order: tuple[Tensor, Tensor]
-    """Positions of the HR rows and columns within the groups, see `group_axis`."""
-    scale: float
-    filters: Tensor | None = None
-    """(neighbours + 1, phases, C), see `DCGU._spatial_filters`; None if they exceed `FILTER_TABLE`.
-    """
 
 
 class DCGU(Head):
@@ -276,26 +255,9 @@ class DCGU(Head):
 
     def _plan(self, height: int, width: int, size: Size) -> Plan:
         weight = self.conv_last.weight
-        rows, columns = axis(height, size[0]), axis(width, size[1])
         split = size[0] * size[1] > CHUNK  # small outputs are faster in one group
-        (row_groups, row_order), (column_groups, column_order) = (
-            group_axis(rows, split),
-            group_axis(columns, split),
-        )
-        device = weight.device
-        pixel_groups = [
-            [group_pixels(x, y, width, size[1], len(columns.offsets)) for y in column_groups]
-            for x in row_groups
-        ]
-        pixel_groups = [
-            [PixelGroup(*(part.to(device) for part in group)) for group in row]
-            for row in pixel_groups
-        ]
-        rows, columns = rows.to(weight), columns.to(weight)
-        scale = math.sqrt(size[0] * size[1] / (height * width))
-        order = row_order.to(device), column_order.to(device)
-        plan = Plan(size, rows, columns, row_groups, column_groups, pixel_groups, order, scale)
-        phases = len(rows.offsets) * len(columns.offsets)
+        plan = make_plan(height, width, size, split, weight)
+        phases = len(plan.rows.offsets) * len(plan.columns.offsets)
         if phases * self.filters.last.out_features > FILTER_TABLE:
             return plan
         return plan._replace(
@@ -312,7 +274,7 @@ class DCGU(Head):
         down, right = vertical.offsets[y], horizontal.offsets[x]
         inputs = torch.stack([down, right, torch.full_like(down, 1 / scale)], dim=1)
         rows, columns = (
-            _linear_taps(self.side, along.offsets[index], along)
+            linear_taps(self.side, along.offsets[index], along)
             for index, along in zip((y, x), axes, strict=True)
         )
         linear = (rows[:, None] * columns).flatten(0, 1)
@@ -405,9 +367,11 @@ class DCGU(Head):
 
         def filter_chunk(clip: int, group: PixelGroup) -> Tensor:
             centre = centres[clip, group.lr]
-            candidates = centre[:, None] + _window(self.side, stride, centre)
+            candidates = centre[:, None] + window_offsets(self.side, stride, centre)
             if matches is not None:
-                matched = matches[clip, group.lr, None] + _window(self.match_side, stride, centre)
+                matched = matches[clip, group.lr, None] + window_offsets(
+                    self.match_side, stride, centre
+                )
                 candidates = torch.cat([candidates, matched], dim=1)
             embeddings = None
             if keys is not None and queries is not None:
@@ -601,20 +565,3 @@ def hard_gate(similarity: Tensor, threshold: Tensor) -> Tensor:
         return hard
     soft = similarity / (similarity + threshold)
     return hard + (soft - soft.detach())
-
-
-def _linear_taps(side: int, offsets: Tensor, along: Axis) -> Tensor:
-    """The taps of linear interpolation at the centres of HR pixels, whose near edges have these
-    offsets, (P,): (side, P).
-    """
-    length = along.step / len(along.offsets)
-    taps = torch.arange(side, device=offsets.device) - side // 2
-    return (1 - (taps[:, None] - offsets - (length - 1) / 2).abs()).clamp_min(0)
-
-
-def _window(side: int, stride: int, like: Tensor) -> Tensor:
-    """Index offsets from a pixel to the window centred on it, (side * side,), in a flattened frame
-    with rows of `stride` pixels.
-    """
-    step = torch.arange(side, device=like.device) - side // 2
-    return (step[:, None] * stride + step).flatten()

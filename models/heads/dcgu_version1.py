@@ -221,7 +221,9 @@ class DCGUVersion1(Head):
                 similarity = (
                     logits if self.lps else logits.masked_fill(~within, -math.inf)
                 ).softmax(dim=-1)
-                values = values * self._kept(similarity)[..., None] if self.lps else values
+                values = (
+                    values * self._candidate_weights(similarity)[..., None] if self.lps else values
+                )
             out = (values[:, :, : tap.shape[1]] * filters[phase[:, None], tap]).sum(dim=2)
             if similarity is None or self.delta is None:
                 return out
@@ -239,7 +241,7 @@ class DCGUVersion1(Head):
         ]
         return torch.cat(parts, dim=1).mT.unflatten(2, (height, width))
 
-    def _kept(self, similarity: Tensor) -> Tensor:
+    def _candidate_weights(self, similarity: Tensor) -> Tensor:
         """How much candidates count, (..., K) in [0, 1]: the `neighbours` most similar ones, as far
         as the gate keeps them.
         """

@@ -40,6 +40,7 @@ def submit(
     """
     from pipelines import params
     from pipelines.evaluation import protocols
+    from pipelines.runtime import submission as sent
     from pipelines.runtime import submit as submitting
     from pipelines.runtime.dvc import cells_file, remote
 
@@ -48,7 +49,7 @@ def submit(
     loaded = with_studies(root, targets or ())
     protocols.check(loaded)
     cells_file.refresh(root, loaded, targets or ())
-    submission = replace(submitting.submission(root, targets or (), jobs), trial=trial)
+    submission = replace(sent.submission(root, targets or (), jobs), trial=trial)
     client = submitting.connect(address)
     name, new = submitting.attach_or_start(client, submission)
     print(
@@ -56,7 +57,7 @@ def submit(
     )
     if new and submission.files:
         print(f"sent with the commit: {', '.join(submission.files)}", flush=True)
-    if new and (secrets := submitting.not_forwarded()):
+    if new and (secrets := sent.not_forwarded()):
         print(f"not sent, must be set on the cluster: {', '.join(secrets)}", flush=True)
     try:
         state, lock = submitting.follow(client, name, root, lambda line: print(line, flush=True))

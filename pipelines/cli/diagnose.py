@@ -62,10 +62,10 @@ def diagnose(
     _check_picture(picture)
     if recipe is not None:
         recipes.check_new(params.workspace() / "params.yaml", recipe, scale)
-    opened = _opened(clips)
+    opened = _open_clips(clips)
     if picture is not None and len(opened) > 1:
         raise VSRError(f"--picture takes a single clip, not {len(opened)}: give one.")
-    diagnoses = _diagnosed(opened)
+    diagnoses = _diagnose_clips(opened)
     if as_json:
         typer.echo(
             json.dumps(
@@ -113,7 +113,7 @@ def _check_picture(path: Path | None) -> None:
         raise VSRError(f"{path} already exists: choose another name.")
 
 
-def _opened(clips: list[Path]) -> dict[str, Footage]:
+def _open_clips(clips: list[Path]) -> dict[str, Footage]:
     """Open the clips at these paths, keyed by clip name. Single images are rejected."""
     from pipelines.clips import media
     from pipelines.video.images import PICTURES
@@ -138,7 +138,7 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
     return opened
 
 
-def _diagnosed(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
+def _diagnose_clips(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
     """Diagnose each clip while showing progress; return the diagnoses by clip name."""
     from pipelines.support.progress import Progress
     from pipelines.tools.diagnosis.diagnose import diagnose as look
@@ -195,10 +195,10 @@ def pick(
             f"`vsr tune {shlex.quote(str(clip))} tuned`, or "
             f"`vsr diagnose {shlex.quote(str(clip))} --recipe mine` and `vsr repro --suite mine`."
         )
-    opened = _opened([clip])
+    opened = _open_clips([clip])
     if len(opened) > 1:
         raise VSRError(f"{clip} contains {len(opened)} clips: give one of them.")
-    (diagnosis,) = _diagnosed(opened).values()
+    (diagnosis,) = _diagnose_clips(opened).values()
     answer: Any = picking.pick(diagnosis, loaded, cells, metric, str(clip), scale)
     record = answer.as_json()
     if not as_json:

@@ -173,7 +173,7 @@ def export_network(
         )
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
-    network = _named(method)
+    network = _load_named(method)
     lr_size = pixels("--lr", lr)
     if destination.suffix.lower() in state_dict.SUFFIXES:
         state_dict.write(network, destination, lr_size)
@@ -194,7 +194,7 @@ def export_network(
         print(f"  not compared in {OPENVINO}, which is not installed")
 
 
-def _named(text: str) -> Network:
+def _load_named(text: str) -> Network:
     """Load the network that `text` names: a checkpoint, published weights, or an architecture."""
     import models
     from pipelines.tools.footage.model import chosen, weights_file

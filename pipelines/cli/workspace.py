@@ -55,7 +55,7 @@ def init(
     creation.create(root, merged.text, studies.recipes(SHIPPED, names))
     cells_file.refresh(root, loaded)
     creation.commit(root)
-    print(f"Made a workspace in {root} with {_named(names)}.")
+    print(f"Made a workspace in {root} with {_join_names(names)}.")
     _say_kept(merged)
     _say_needs(loaded)
     scripts = Path(sys.executable).parent
@@ -154,15 +154,15 @@ def _add(root: Path, names: Sequence[str]) -> None:
     counts = Counter(entry.partition(".")[0] for entry in merged.added)
     added = ", ".join(f"{count} to {key}" for key, count in counts.items())
     print(
-        f"Added {_named(names)} to params.yaml: {added}."
+        f"Added {_join_names(names)} to params.yaml: {added}."
         if added
-        else f"params.yaml already has {_named(names)}.",
+        else f"params.yaml already has {_join_names(names)}.",
         flush=True,
     )
     _say_kept(merged)
 
 
-def _named(names: Sequence[str]) -> str:
+def _join_names(names: Sequence[str]) -> str:
     return f"the stud{'y' if len(names) == 1 else 'ies'} {', '.join(names)}"
 
 

@@ -33,7 +33,7 @@ def numbered_clips(place: Place, name: str) -> list[str]:
     data = place.head(name, limits.LIST_BYTES.most + 1)
     limits.LIST_BYTES.check(len(data), f"the list {place / name} is too long")
     clips: list[str] = []
-    for line in _INVISIBLE.sub("", _decoded(data)).splitlines():
+    for line in _INVISIBLE.sub("", _decode(data)).splitlines():
         fields = re.findall(r"""[^\s,;"']+""", line.partition("#")[0])
         if not fields:
             continue
@@ -44,7 +44,7 @@ def numbered_clips(place: Place, name: str) -> list[str]:
     return clips
 
 
-def _decoded(data: bytes) -> str:
+def _decode(data: bytes) -> str:
     encoding = next((encoding for mark, encoding in _MARKS if data.startswith(mark)), None)
     if encoding is None and b"\0" in data[:2]:  # UTF-16 without a mark
         encoding = "utf-16-be" if data[0] == 0 else "utf-16-le"

@@ -161,14 +161,14 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
                 {"rgb": rgb}
                 for rgb in video.decode(path, info, kept=None if len(kept) == info.frames else kept)
             )
-            yield OpenClip(float(info.fps), _cropped(frames, clip), clip.parameters | extras)
+            yield OpenClip(float(info.fps), _crop_to_region(frames, clip), clip.parameters | extras)
     else:
         yield OpenClip(
-            clip.fps or FRAMES_FPS, _cropped(clip.location.read(), clip), clip.parameters
+            clip.fps or FRAMES_FPS, _crop_to_region(clip.location.read(), clip), clip.parameters
         )
 
 
-def _cropped(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
+def _crop_to_region(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
     """Crop each frame to the clip's `region`, if it has one."""
     if clip.region is None:
         return frames

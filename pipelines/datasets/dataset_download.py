@@ -100,7 +100,7 @@ def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path
                 f"{file} is not the published archive (its sha256 starts with {actual[:12]}, not "
                 f"{archive.sha256[:12]})"
             )
-            raise _refused(file, fault, downloaded=file.parent == work)
+            raise _reject_archive(file, fault, downloaded=file.parent == work)
     return file
 
 
@@ -117,10 +117,10 @@ def _unpack(file: Path, folder: Path, downloaded: bool) -> None:
         try:
             archives.unpack(file, folder, counted)
         except archives.Damaged as error:
-            raise _refused(file, str(error), downloaded) from error
+            raise _reject_archive(file, str(error), downloaded) from error
 
 
-def _refused(file: Path, fault: str, downloaded: bool) -> VSRError:
+def _reject_archive(file: Path, fault: str, downloaded: bool) -> VSRError:
     """Build the error for a bad archive, and delete the file if it was downloaded here."""
     if not downloaded:
         return VSRError(f"{fault}: replace it, or move it away to have it downloaded.")

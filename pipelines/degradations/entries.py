@@ -110,7 +110,7 @@ def lr_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int
         VSRError: the result would have no pixels.
     """
     height, width = (_floor(side / factor) for side, factor in zip(size, scale, strict=True))
-    return _checked((height, width), size, scale)
+    return _check_size((height, width), size, scale)
 
 
 def reduced_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
@@ -127,14 +127,14 @@ def reduced_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int
         near = round(side / factor)
         sides.append(near if abs(near * factor - side) <= 0.5 else _floor(side / factor))
     height, width = sides
-    return _checked((height, width), size, scale)
+    return _check_size((height, width), size, scale)
 
 
 def _floor(quotient: float) -> int:
     return math.floor(quotient + 1e-9)  # 3.3 / 1.1 is just below 3 in floating point
 
 
-def _checked(
+def _check_size(
     reduced: tuple[int, int], size: tuple[int, int], scale: tuple[float, float]
 ) -> tuple[int, int]:
     if min(reduced) < 1:

@@ -50,7 +50,7 @@ def correlate(
     size = kernels.shape[-1]
     padded = clip.to(_compute_dtype(clip.dtype))
     for dim in (-2, -1):
-        padded = _padded(padded, dim, size, border, stride, start)
+        padded = _pad_for_taps(padded, dim, size, border, stride, start)
     weights = kernels.to(padded).expand(len(clip), -1, -1)
     # On a CPU, filter one frame at a time: vectorised code may round the tail of a buffer
     # differently, so in a batch the last bits of a frame would depend on its position.
@@ -147,7 +147,9 @@ def _compute_dtype(dtype: torch.dtype) -> torch.dtype:
     return torch.promote_types(dtype, torch.float32)
 
 
-def _padded(clip: Tensor, dim: int, taps: int, border: Border, stride: int, start: int) -> Tensor:
+def _pad_for_taps(
+    clip: Tensor, dim: int, taps: int, border: Border, stride: int, start: int
+) -> Tensor:
     """Pad or crop a clip along `dim` to exactly the pixels that a filter of `taps` taps reads."""
     size = clip.shape[dim]
     if size < stride:
@@ -175,7 +177,7 @@ def _correlate_axis(
 ) -> Tensor:
     """`correlate` along one axis, with the same weights for all frames."""
     taps = (
-        _padded(clip, dim, len(weights), border, stride, start)
+        _pad_for_taps(clip, dim, len(weights), border, stride, start)
         .unfold(dim, len(weights), stride)
         .unbind(-1)
     )

@@ -93,7 +93,7 @@ def remake(drawn: Recorded, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray
     codecs see more than one.
     """
     with contextlib.ExitStack() as stack:
-        chunks = ([_cropped(frame, drawn)] for frame in frames)
+        chunks = ([_crop_to_lr(frame, drawn)] for frame in frames)
         yield from map(
             quantise,
             itertools.chain.from_iterable(apply_entries(drawn["steps"], chunks, _pixels, stack)),
@@ -117,7 +117,7 @@ def remake_frame(drawn: Recorded, frames: Sequence[np.ndarray], index: int) -> n
         if entry["op"] == "temporal":
             start, stop = start * entry["factor"], (stop - 1) * entry["factor"] + entry["window"]
     with contextlib.ExitStack() as stack:
-        chunks = ([_cropped(frames[number], drawn)] for number in range(start, stop))
+        chunks = ([_crop_to_lr(frames[number], drawn)] for number in range(start, stop))
         (frame,) = itertools.chain.from_iterable(
             apply_entries(drawn["steps"], chunks, _pixels, stack, start=start)
         )
@@ -198,7 +198,7 @@ def intermediate_frames(
     """
     previews = []
     with contextlib.ExitStack() as stack:
-        chunk = [_cropped(frame, drawn) for frame in frames]
+        chunk = [_crop_to_lr(frame, drawn) for frame in frames]
         for entry in drawn["steps"]:
             chunk = list(
                 itertools.chain.from_iterable(apply_entries([entry], iter([chunk]), _pixels, stack))
@@ -223,7 +223,7 @@ def _pixels(frame: np.ndarray) -> Tensor:
         return torch.from_numpy(frame).permute(2, 0, 1)
 
 
-def _cropped(frame: np.ndarray, drawn: Recorded) -> Tensor:
+def _crop_to_lr(frame: np.ndarray, drawn: Recorded) -> Tensor:
     """The part of an HR frame that LR covers, as (C, H, W)."""
     height, width = drawn["crop"]
     return _pixels(frame)[:, :height, :width]

@@ -128,7 +128,7 @@ class Score:
         """Encode the MP4 sample video of the named clip, see `ClipPictures.video`."""
         clip = self._clip(name)
         pictures = ClipPictures(clip.frames, 0)
-        for index, frames in enumerate(islice(_aligned(clip), pictures.in_video[-1] + 1)):
+        for index, frames in enumerate(islice(_aligned_frames(clip), pictures.in_video[-1] + 1)):
             pictures.add(index, *frames)
         return pictures.video(clip.fps)
 
@@ -222,7 +222,7 @@ def score(
         for protocol in protocols
     ]
     pictures = None if clip.row is None else ClipPictures(clip.frames, clip.row, clip.filmed)
-    for index, (lr, restored, truth) in enumerate(_aligned(clip)):
+    for index, (lr, restored, truth) in enumerate(_aligned_frames(clip)):
         for scorer in scorers:
             scorer.add(restored, truth)
         if pictures:
@@ -239,7 +239,7 @@ def score(
     )
 
 
-def _aligned(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
+def _aligned_frames(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
     """Yield (LR, restored, ground truth) per restored frame, the last cropped to the same size."""
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
     # An interpolated frame is paired with the preceding LR frame.

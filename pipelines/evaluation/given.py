@@ -35,7 +35,7 @@ class IngestGiven:
         height, width = cast("list[int]", lr.parameters["crop"])
         count = frame_count(lr.location)
         search = Search(count, (height, width))
-        with closing(_sampled(hr, search.samples, count)) as truth:
+        with closing(_sampled_frames(hr, search.samples, count)) as truth:
             for part in Ingest()(lr):
                 if isinstance(part, ClipAttributes):
                     part = replace(
@@ -51,7 +51,7 @@ class IngestGiven:
                 yield part
 
 
-def _sampled(
+def _sampled_frames(
     clip: SourceClip, samples: Sequence[int], count: int
 ) -> Generator[np.ndarray | None, None, None]:
     """Yield one item per frame of a clip: the frame if its index is in `samples`, else None."""

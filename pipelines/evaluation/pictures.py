@@ -69,7 +69,7 @@ class ClipPictures:
             rows.append(frame[row].copy())
         if index not in self.in_video:  # which includes the middle frame
             return
-        bicubic = _upsampled(lr, restored.shape[:2])
+        bicubic = _upscale(lr, restored.shape[:2])
         if index == self._middle:
             self._middle_frame = {
                 "lr": lr,
@@ -98,7 +98,7 @@ class ClipPictures:
             return path.read_bytes()
 
 
-def _upsampled(lr: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
+def _upscale(lr: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
     """Upscale an LR frame to `size` like the method `bicubic`; returns (H, W, 3) uint8.
 
     It uses Pillow because torch takes seconds to import. Pillow has the same kernel, and mirrored

@@ -237,7 +237,7 @@ def check(params: Params) -> None:
     for name in params.metrics.keys() & metrics.METRICS:
         raise VSRError(f"params.yaml: metrics.{name} is one of vsr's metrics: choose another name.")
     for corpus, test in params.tests.corpora.items():
-        with _prefixed(f"tests.corpora.{corpus}"):
+        with _prefix_errors(f"tests.corpora.{corpus}"):
             check_mirrored(
                 [get(name) for name in test.protocols],
                 test.passes.mirrored,
@@ -257,14 +257,14 @@ def check(params: Params) -> None:
                     "the corpus has no ground truth: add a metric that needs none, such as niqe."
                 )
     for key, suite in params.suites.items():
-        with _prefixed(f"suites.{key}"):
+        with _prefix_errors(f"suites.{key}"):
             for name in suite.metrics:
                 if name not in params.metrics:
                     metrics.get(name)
 
 
 @contextmanager
-def _prefixed(place: str) -> Iterator[None]:
+def _prefix_errors(place: str) -> Iterator[None]:
     """Prefix errors with the entry of params.yaml that they are about."""
     try:
         yield

@@ -170,7 +170,7 @@ class Scorer:
                 metric,
                 1 if isinstance(self._measures[metric.name], Framewise) else len(self._scored),
             ):
-                with _prefixed(where, metric):
+                with _prefix_errors(where, metric):
                     if min(pair[0].shape[:2]) < metric.smallest:
                         raise VSRError(
                             f"it needs frames of at least {metric.smallest}x{metric.smallest} "
@@ -201,7 +201,7 @@ class Scorer:
         set_parts: dict[str, Any] = {}
         for metric in self._active_metrics():
             with self._skip_on_error(metric, len(self._scored)):
-                with _prefixed(where, metric):
+                with _prefix_errors(where, metric):
                     clip_value = self._measures[metric.name].finish()
                 if metric.combine is not None:
                     set_parts[metric.name] = clip_value
@@ -437,7 +437,7 @@ def _set_value(name: str, scores: Sequence[ClipScore]) -> float:
     metric = registry.get(name)
     assert metric.combine is not None
     where = f"the set of {len(scores)} clips"
-    with _prefixed(where, metric):
+    with _prefix_errors(where, metric):
         value = float(metric.combine([score.set_parts[name] for score in scores]))
     if not math.isfinite(value):
         raise VSRError(f"{where}: {name} is {value}, not a finite number: leave {name} out.")
@@ -445,7 +445,7 @@ def _set_value(name: str, scores: Sequence[ClipScore]) -> float:
 
 
 @contextmanager
-def _prefixed(where: str, metric: Metric) -> Iterator[None]:
+def _prefix_errors(where: str, metric: Metric) -> Iterator[None]:
     """Prefix errors of a metric with the frame or clip and the name of the metric."""
     try:
         yield

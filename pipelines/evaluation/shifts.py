@@ -158,7 +158,7 @@ class Search:
         place = (-shift.frames, -shift.down, -shift.right) if shift else _STILL
         if any(self._is_elsewhere(sample, place) for sample in self._samples_at(place[0])):
             return DRIFT
-        return OTHER_CONTENT if self._unrelated(place) else None
+        return OTHER_CONTENT if self._is_unrelated(place) else None
 
     def _is_elsewhere(self, sample: int, place: _Place) -> bool:
         """Whether a sample clearly matches another ground-truth frame than the one at `place`."""
@@ -172,9 +172,9 @@ class Search:
         gain = 10 * math.log10(
             (self._error(place, [sample]) + 1) / (self._error(other, [sample]) + 1)
         )
-        return gain > _DRIFT_GAIN and not self._unrelated(other, [sample])
+        return gain > _DRIFT_GAIN and not self._is_unrelated(other, [sample])
 
-    def _unrelated(self, place: _Place, samples: Sequence[int] = ()) -> bool:
+    def _is_unrelated(self, place: _Place, samples: Sequence[int] = ()) -> bool:
         samples = samples or self._samples_at(place[0])
         restored = np.stack([_thumbnail(self._restored[sample]) for sample in samples])
         truth = np.stack([_thumbnail(self._window(sample, place)) for sample in samples])
@@ -193,8 +193,8 @@ class Search:
         """
         planes = [
             cv2.matchTemplate(
-                _centred(self._truth[sample + lag], step),
-                _centred(self._restored[sample], step),
+                _centred_luma(self._truth[sample + lag], step),
+                _centred_luma(self._restored[sample], step),
                 cv2.TM_SQDIFF,
             )
             for sample in self._samples_at(lag)
@@ -244,7 +244,7 @@ def _lowest(errors: np.ndarray, reach: int) -> tuple[int, int]:
     return down - reach, right - reach
 
 
-def _centred(luma: np.ndarray, step: int) -> np.ndarray:
+def _centred_luma(luma: np.ndarray, step: int) -> np.ndarray:
     """Downscale luma by `step` and subtract 128; returns float32."""
     if step > 1:
         luma = cv2.resize(luma, None, fx=1 / step, fy=1 / step, interpolation=cv2.INTER_AREA)

@@ -61,7 +61,7 @@ class Fit:
         """
         if (self.count, self.scored) == (self.frames, self.whole):
             return None
-        top, left = self.origin or _centred(self.whole, self.scored)
+        top, left = self.origin or _centre_offset(self.whole, self.scored)
         return {"first": self.first, "top": top, "left": left}
 
 
@@ -134,9 +134,9 @@ def fit(
 
 def fitted(clip: Footage, how: Fit) -> Iterator[np.ndarray]:
     """Yield the frames to score, (H, W, 3) uint8 RGB, trimmed, resized and cropped by `how`."""
-    top, left = how.corner or _centred(how.whole if how.resized else how.size, how.scored)
+    top, left = how.corner or _centre_offset(how.whole if how.resized else how.size, how.scored)
     for frame in map(to_uint8, islice(clip.frames(), how.skipped, how.skipped + how.count)):
-        frame = _resized(frame, how.whole) if how.resized else frame
+        frame = _resize(frame, how.whole) if how.resized else frame
         yield frame[top : top + how.scored[0], left : left + how.scored[1]]
 
 
@@ -173,12 +173,12 @@ def notes(fits: Sequence[Fit], external: External) -> list[str]:
     return phrases
 
 
-def _centred(whole: Size, part: Size) -> Size:
+def _centre_offset(whole: Size, part: Size) -> Size:
     """Return the (top, left) pixel of a crop of size `part` centred in a frame of size `whole`."""
     return (whole[0] - part[0]) // 2, (whole[1] - part[1]) // 2
 
 
-def _resized(frame: np.ndarray, size: Size) -> np.ndarray:
+def _resize(frame: np.ndarray, size: Size) -> np.ndarray:
     from models.common.resize import imresize_to  # importing torch takes seconds
     from pipelines.clips.levels import to_frame, to_tensor
 

@@ -78,7 +78,7 @@ def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -
     changing = [place.resolve() for place in (root / GUIDES, folder)]
     for index, word in enumerate(external.words):
         program = shutil.which(word) if index == 0 and "/" not in word else None
-        for key, named in [(word, program)] if program else _named(word, folder):
+        for key, named in [(word, program)] if program else _named_paths(word, folder):
             path = folder / os.path.expanduser(named)
             try:
                 if path.is_file():
@@ -100,7 +100,7 @@ def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -
     return hashes
 
 
-def _named(word: str, folder: Path) -> Iterator[tuple[str, str]]:
+def _named_paths(word: str, folder: Path) -> Iterator[tuple[str, str]]:
     """Yield (checksum key, path) for every path that a command-line argument may refer to.
 
     The candidates are the argument itself, the value of `--model=path`, the values in lists such as

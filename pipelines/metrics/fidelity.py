@@ -49,7 +49,7 @@ def ms_ssim(restored: np.ndarray, truth: np.ndarray) -> float:
         luminance, contrast_structure = _similarity(restored, truth)
         term = contrast_structure if scale < len(EXPONENTS) else luminance * contrast_structure
         value *= max(0.0, float(np.mean(term))) ** exponent
-        restored, truth = _halved(restored), _halved(truth)
+        restored, truth = _halve(restored), _halve(truth)
     return value
 
 
@@ -74,7 +74,7 @@ def _blur(frame: np.ndarray) -> np.ndarray:
     return cv2.sepFilter2D(frame, cv2.CV_64F, kernel, kernel)[margin:-margin, margin:-margin]
 
 
-def _halved(frame: np.ndarray) -> np.ndarray:
+def _halve(frame: np.ndarray) -> np.ndarray:
     """Halve a frame's size by averaging 2x2 pixels; an odd last row or column is dropped."""
     height, width = (side // 2 * 2 for side in frame.shape[:2])
     rows = (frame[0:height:2] + frame[1:height:2]) / 2

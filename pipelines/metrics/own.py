@@ -30,11 +30,11 @@ log = logging.getLogger(__name__)
 def defined() -> dict[str, Metric]:
     """The metrics of the current workspace, by name. None of their code is imported."""
     root = params.ROOT if files.is_remote() else params.find().parent
-    return _defined(root, files.head(root / "params.yaml", -1))
+    return _read_metrics(root, files.head(root / "params.yaml", -1))
 
 
 @lru_cache(maxsize=1)
-def _defined(root: Path, text: bytes) -> dict[str, Metric]:
+def _read_metrics(root: Path, text: bytes) -> dict[str, Metric]:
     tree = yaml_files.read(files.local(root / "params.yaml"))
     try:
         entries = TypeAdapter(dict[str, OwnMetric]).validate_python(tree.get("metrics", {}))
@@ -87,7 +87,7 @@ def _load(name: str, entry: OwnMetric, root: Path, device: str) -> Callable[...,
         options["weights"] = str(weights.checkpoint(entry.weights, entry.sha256))
     _seed()
     with (
-        _explained(f"the metric {name} cannot be created"),
+        _explain_errors(f"the metric {name} cannot be created"),
         networks.imported(entry.code, root) as code,
     ):
         function = code(**options) if isinstance(code, type) else partial(code, **options)
@@ -103,7 +103,7 @@ def _score(function: Callable[..., Any], device: str, reference: bool, *pair: np
         for frames in pair[: 1 + reference]
     ]
     _seed()  # some metrics draw frames or patches
-    with _explained("it fails"), torch.no_grad(), without_tf32():
+    with _explain_errors("it fails"), torch.no_grad(), without_tf32():
         return float(function(*tensors))
 
 
@@ -130,7 +130,7 @@ def _seed() -> None:
 
 
 @contextmanager
-def _explained(failure: str) -> Iterator[None]:
+def _explain_errors(failure: str) -> Iterator[None]:
     from models.common import foreign
 
     printed = io.StringIO()  # DOVER prints a line for each of its tensors

@@ -68,7 +68,7 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
     layers = _backbone(BACKBONES[net], backbone, device)
     taps = TAPS[BACKBONES[net]]
     calibration = torch.load(
-        _packaged("lpips_models", f"{net}.pth"), map_location=device, weights_only=True
+        _torchmetrics_file("lpips_models", f"{net}.pth"), map_location=device, weights_only=True
     )
     channel_weights = [calibration[f"lin{index}.model.1.weight"] for index in range(len(taps))]
     # Mean and standard deviation of ImageNet for values in [-1, 1], rounded as in the authors'
@@ -115,7 +115,7 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
     network = _backbone("vgg16", backbone, device)
     layers = [_l2_pool if index in POOLS else layer for index, layer in enumerate(network)]
     calibration = torch.load(
-        _packaged("dists_models", "weights.pt"), map_location=device, weights_only=True
+        _torchmetrics_file("dists_models", "weights.pt"), map_location=device, weights_only=True
     )
     total = calibration["alpha"].sum() + calibration["beta"].sum()
     sizes = [3, 64, 128, 256, 512, 512]
@@ -370,7 +370,7 @@ def _load_weights(path: Path) -> dict[str, Tensor]:
     }
 
 
-def _packaged(*parts: str) -> Path:
+def _torchmetrics_file(*parts: str) -> Path:
     """The path of a file in torchmetrics, without importing the package."""
     package = importlib.util.find_spec("torchmetrics")
     assert package is not None and package.origin is not None

@@ -101,7 +101,7 @@ def _seeds(network: Settings) -> Settings:
     return {key: value for key, value in network.items() if _ANCESTORS.sub("", key) == _SEED}
 
 
-def _changed(one: Settings, other: Settings) -> list[str]:
+def _changed_keys(one: Settings, other: Settings) -> list[str]:
     """The keys with different values, except for seeds."""
     seeds = _seeds(one | other)
     return [key for key in one | other if one.get(key) != other.get(key) and key not in seeds]
@@ -123,11 +123,13 @@ def by_seed(params: Params, side: Sequence[str]) -> list[str]:
 def differences(params: Params, claim: Claim) -> list[str]:
     """Describe each key in which the sides of a claim differ, as `key: with, instead of without`."""
     one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
-    lines = [_described(key, one.get(key), other.get(key)) for key in _changed(one, other)]
+    lines = [
+        _describe_change(key, one.get(key), other.get(key)) for key in _changed_keys(one, other)
+    ]
     return lines + list(_other_seeds(params, claim))
 
 
-def _described(key: str, one: object, other: object) -> str:
+def _describe_change(key: str, one: object, other: object) -> str:
     ours, theirs = (
         "unset" if value is None else json.dumps(value).replace('"', "") for value in (one, other)
     )
@@ -143,7 +145,7 @@ def _other_seeds(params: Params, claim: Claim) -> Iterator[str]:
     for key in filter(other[0].__contains__, one[0]):
         ours, theirs = ([seeds[key] for seeds in side] for side in (one, other))
         if ours != theirs:
-            yield _described(key, ours, theirs)
+            yield _describe_change(key, ours, theirs)
 
 
 def check(params: Params, name: str) -> None:
@@ -175,7 +177,7 @@ def _check_repetitions(params: Params, side: Sequence[str], user: str) -> None:
     networks = {name: settings(params, name) for name in side}
     seen: dict[str, str] = {}
     for name, network in networks.items():
-        if changed := _changed(networks[side[0]], network):
+        if changed := _changed_keys(networks[side[0]], network):
             raise VSRError(
                 f"{user}: {side[0]} and {name} are on one side, but differ in {changed[0]}: list "
                 "only experiments that differ in their seed."
@@ -193,9 +195,11 @@ def _confounders(params: Params, claim: Claim) -> Iterator[tuple[Subject, str]]:
     same_data = ours.keys() == theirs.keys()
     if not same_data:
         keys = [
-            key for key in _changed(one, other) if _ANCESTORS.sub("", key) in _DATA + _PRETRAINED
+            key
+            for key in _changed_keys(one, other)
+            if _ANCESTORS.sub("", key) in _DATA + _PRETRAINED
         ]
-        yield "data", _described(keys[0], one.get(keys[0]), other.get(keys[0]))
+        yield "data", _describe_change(keys[0], one.get(keys[0]), other.get(keys[0]))
     if ours.total() != theirs.total():
         yield "steps", f"{ours.total():,} with the part, {theirs.total():,} without"
     elif same_data and ours != theirs:

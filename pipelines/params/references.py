@@ -44,22 +44,22 @@ def check(params: Params) -> None:
         _check_tests,
         _check_externals,
     ):
-        with _collected(errors):
+        with _collect_errors(errors):
             part(params, errors)
     scored = {metric for test in params.tests.corpora.values() for metric in test.metrics}
     for metric in params.margins:
-        with _collected(errors):
-            _known("metric of tests.corpora", metric, scored, "margins")
+        with _collect_errors(errors):
+            _check_known("metric of tests.corpora", metric, scored, "margins")
     # Claims follow the initial checkpoints of their experiments, so those must be valid.
     for key in () if errors else params.claims:
-        with _collected(errors):
+        with _collect_errors(errors):
             _check_claim(params, key)
     if errors:
         raise VSRError("\nerror: ".join(dict.fromkeys(errors)))
 
 
 @contextmanager
-def _collected(errors: list[str]) -> Iterator[None]:
+def _collect_errors(errors: list[str]) -> Iterator[None]:
     """Catch a `VSRError` in the block and append its message to `errors`."""
     try:
         yield
@@ -83,8 +83,8 @@ def _check_recipes(params: Params, errors: list[str]) -> None:
             "tests.degradations."
         )
     for degradation in params.degradations:
-        with _collected(errors):
-            _known("recipe", degradation, params.recipes, "degradations")
+        with _collect_errors(errors):
+            _check_known("recipe", degradation, params.recipes, "degradations")
     for name, recipe in params.recipes.items():
         if scale_range(recipe):
             raise VSRError(
@@ -93,7 +93,7 @@ def _check_recipes(params: Params, errors: list[str]) -> None:
             )
 
 
-def _known(kind: str, name: str, names: Iterable[str], user: str) -> None:
+def _check_known(kind: str, name: str, names: Iterable[str], user: str) -> None:
     known = list(names)
     if name not in known:
         raise VSRError(f"params.yaml: {user}: {unknown(kind, name, known)}")
@@ -110,7 +110,7 @@ def _known_degradation(params: Params, corpus: str, degradation: str, user: str)
             )
         return None
     if degradation != RENDERED:
-        return _known("degradation", degradation, params.degradations, user)
+        return _check_known("degradation", degradation, params.degradations, user)
     rendered = isinstance(source, Parallax) and source.rendered
     if not rendered and source.kind not in ("gbuffers", "rdg"):
         raise VSRError(
@@ -149,10 +149,10 @@ def _check_priors(params: Params, errors: list[str]) -> None:
     for kind, (entries, models) in kinds.items():
         fitting = [name for name, model in params.priors.items() if isinstance(model, models)]
         for key, entry in entries.items():
-            with _collected(errors):
+            with _collect_errors(errors):
                 user = f"{kind}.{key}"
-                _known(f"prior that computes {kind}", entry.prior, fitting, user)
-                _known("corpus", entry.corpus, params.corpora, user)
+                _check_known(f"prior that computes {kind}", entry.prior, fitting, user)
+                _check_known("corpus", entry.corpus, params.corpora, user)
                 if entry.degradation is not None:
                     _known_degradation(params, entry.corpus, entry.degradation, user)
                 if (entry.prior, entry.frames) in places:
@@ -187,12 +187,14 @@ def _check_methods(params: Params, errors: list[str]) -> None:
         for key, value in getattr(params, place).items()
     }
     for user, entry in users.items():
-        with _collected(errors):
-            _known("method", entry.method, params.methods, user)
-            _known(f"profile of {entry.method}", entry.profile, params.methods[entry.method], user)
-            _known("prior", entry.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
+        with _collect_errors(errors):
+            _check_known("method", entry.method, params.methods, user)
+            _check_known(
+                f"profile of {entry.method}", entry.profile, params.methods[entry.method], user
+            )
+            _check_known("prior", entry.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
     for key, start in params.starts.items():
-        _known("corpus", start.corpus, params.corpora, f"starts.{key}")
+        _check_known("corpus", start.corpus, params.corpora, f"starts.{key}")
 
 
 def _check_experiments(params: Params, errors: list[str]) -> None:
@@ -202,13 +204,13 @@ def _check_experiments(params: Params, errors: list[str]) -> None:
     }
     computed |= {(RENDERED, f"lr/{corpus}/{RENDERED}") for corpus in params.corpora}
     for key in params.experiments:
-        with _collected(errors):
+        with _collect_errors(errors):
             _check_experiment(params, key, computed)
 
 
 def _check_experiment(params: Params, key: str, computed: Container[tuple[str, str]]) -> None:
     user, experiment = f"experiments.{key}", params.experiments[key]
-    _known("corpus", experiment.corpus, params.corpora, user)
+    _check_known("corpus", experiment.corpus, params.corpora, user)
     if isinstance(params.corpora[experiment.corpus], Unpaired):
         raise VSRError(
             f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on "
@@ -249,8 +251,8 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
 def _check_latents(params: Params, errors: list[str]) -> None:
     """Check that latents share the corpus and degradation of the experiments around them."""
     for key, latents in params.latents.items():
-        with _collected(errors):
-            _known("experiment", latents.start, params.experiments, f"latents.{key}")
+        with _collect_errors(errors):
+            _check_known("experiment", latents.start, params.experiments, f"latents.{key}")
             for name, experiment in params.experiments.items():
                 pair = experiment.corpus, experiment.degradation
                 if (name == latents.start or experiment.start == key) and pair != (
@@ -278,10 +280,10 @@ def _check_starts(params: Params, errors: list[str]) -> None:
     for key, join in params.joins.items():
         needs[key] = (join.first, join.second)
         for name in needs[key]:
-            _known("network", name, networks - set(params.joins), f"joins.{key}")
+            _check_known("network", name, networks - set(params.joins), f"joins.{key}")
     for key, experiment in params.experiments.items():
         needs[key] = (experiment.start,)
-        _known("start", experiment.start, networks | {SCRATCH}, f"experiments.{key}")
+        _check_known("start", experiment.start, networks | {SCRATCH}, f"experiments.{key}")
 
     done: set[str] = set()
 
@@ -303,18 +305,18 @@ def _check_starts(params: Params, errors: list[str]) -> None:
 
 def _check_tests(params: Params, errors: list[str]) -> None:
     for corpus in params.tests.corpora:
-        _known("corpus", corpus, params.corpora, "tests.corpora")
+        _check_known("corpus", corpus, params.corpora, "tests.corpora")
     for degradation in params.tests.degradations:
         if degradation not in (RENDERED, GIVEN):
-            _known("degradation", degradation, params.degradations, "tests.degradations")
+            _check_known("degradation", degradation, params.degradations, "tests.degradations")
     for key, suite in params.suites.items():
-        with _collected(errors):
+        with _collect_errors(errors):
             for method in suite.methods:
-                _known("experiment or baseline", method, params.tested, f"suites.{key}")
+                _check_known("experiment or baseline", method, params.tested, f"suites.{key}")
             for corpus in suite.corpora:
-                _known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
+                _check_known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
             for degradation in suite.degradations:
-                _known(
+                _check_known(
                     "tested degradation", degradation, params.tests.degradations, f"suites.{key}"
                 )
 
@@ -322,13 +324,13 @@ def _check_tests(params: Params, errors: list[str]) -> None:
 def _check_externals(params: Params, errors: list[str]) -> None:
     """Check that each external method's results belong to a definite corpus and degradation."""
     for key, external in params.externals.items():
-        with _collected(errors):
+        with _collect_errors(errors):
             for word, tested in (
                 ("corpus", params.tests.corpora),
                 ("degradation", params.tests.degradations),
             ):
                 if restriction := getattr(external, word):
-                    _known(f"tested {word}", restriction, tested, f"externals.{key}")
+                    _check_known(f"tested {word}", restriction, tested, f"externals.{key}")
                 elif external.results and f"{{{word}}}" not in external.results and len(tested) > 1:
                     raise VSRError(
                         f"params.yaml: externals.{key} does not say which {word} its results "
@@ -348,17 +350,17 @@ def _check_claim(params: Params, key: str) -> None:
                 f"params.yaml: {user}: {name} is not trained here, so its data and steps are "
                 "unknown: name an experiment, or use `vsr compare`."
             )
-        _known("experiment", name, params.experiments, user)
-    _known("tested degradation", claim.degradation, params.tests.degradations, user)
+        _check_known("experiment", name, params.experiments, user)
+    _check_known("tested degradation", claim.degradation, params.tests.degradations, user)
     tests = params.tests.corpora
     if claim.corpus:
-        _known("tested corpus", claim.corpus, tests, user)
+        _check_known("tested corpus", claim.corpus, tests, user)
         tests = {claim.corpus: tests[claim.corpus]}
     metrics = {metric for test in tests.values() for metric in test.metrics}
-    _known("metric of tests.corpora", claim.metric, metrics, user)
+    _check_known("metric of tests.corpora", claim.metric, metrics, user)
     controls.check(params, key)
     for corpus in params.suite_of(key).corpora if claim.protocol else ():
-        _known(
+        _check_known(
             f"protocol of tests.corpora.{corpus}",
             str(claim.protocol),
             tests[corpus].protocols,

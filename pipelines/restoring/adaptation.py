@@ -65,7 +65,7 @@ def adapted(
     if reduction is None:
         return network
     student = networks.duplicate(network).to(device).eval().requires_grad_(True)
-    small, target = (frames.to(device) for frames in _reduced(network, clip, reduction))
+    small, target = (frames.to(device) for frames in _downscale(network, clip, reduction))
     degraded = small[:, :: network.time_scale]
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)
     with torch.enable_grad(), without_tf32():
@@ -114,7 +114,7 @@ def pair(
     _check(network, clip)
     scale = round(network.scale)
     reduction = _reduction(adaptation, clip, scale, drawn) or _bicubic(scale)
-    small, target = _reduced(network, clip, reduction)
+    small, target = _downscale(network, clip, reduction)
     return small[:, :: network.time_scale], target
 
 
@@ -141,7 +141,7 @@ def _check(network: Network, clip: Tensor) -> None:
         )
 
 
-def _reduced(network: Network, clip: Tensor, reduction: dict[str, Any]) -> tuple[Tensor, Tensor]:
+def _downscale(network: Network, clip: Tensor, reduction: dict[str, Any]) -> tuple[Tensor, Tensor]:
     """The clip downscaled by these parameters, and the part of the clip that it shows.
 
     Both are (1, T, 3, ...), and end with a frame that remains when frames are dropped.

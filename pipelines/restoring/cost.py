@@ -10,7 +10,6 @@ from functools import partial
 from typing import Any
 
 import torch
-from torch import Tensor
 from torch.nn.attention import SDPBackend, sdpa_kernel
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.flop_counter import FlopCounterMode
@@ -20,9 +19,9 @@ from models.common import foreign
 from models.common.deform import ModulatedDeformConv
 from models.common.registry import is_foreign
 from models.common.repeats import abridged
-from models.native import private_torch
 from pipelines import networks
 from pipelines.priors import kinds
+from pipelines.restoring.layouts import result_of
 from pipelines.support.errors import VSRError
 
 aten = torch.ops.aten
@@ -173,7 +172,7 @@ def _count(
     try:
         with torch.no_grad(), abridged() as rounds, _KnownShapes(), counter, ShapesOnly():
             counter.flop_registry = {
-                key: partial(_repeated, rounds, formula)
+                key: partial(_repeated_flops, rounds, formula)
                 for key, formula in counter.flop_registry.items()
             }
             network(clip, **inputs)
@@ -182,7 +181,7 @@ def _count(
     return counter.get_total_flops(), counter.get_flop_counts().get("Global", {}).get(deform, 0)
 
 
-def _repeated(
+def _repeated_flops(
     rounds: list[int], formula: Callable[..., int], *args: object, **kwargs: object
 ) -> int:
     """Return an operation's FLOPs, multiplied by the iterations of the abridged loops around it."""
@@ -222,41 +221,10 @@ class _KnownShapes(TorchDispatchMode):
     then still sees each repetition.
     """
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._results: dict[object, Tensor | tuple[Tensor, ...]] = {}
-
     def __torch_dispatch__(
         self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
     ) -> Any:
-        kwargs = kwargs or {}
-        if not private_torch.KNOWN or operation.is_view or operation._schema.is_mutable:
-            return operation(*args, **kwargs)
-        key = operation, _without_data([args, *kwargs.items()])
-        if key in self._results:
-            known = self._results[key]
-            return _empty_like(known) if isinstance(known, Tensor) else (*map(_empty_like, known),)
-        result = operation(*args, **kwargs)
-        parts = result if isinstance(result, tuple) else [result]
-        if all(isinstance(part, Tensor) and part.is_meta for part in parts):
-            # Copies, because the network may reshape its result in place.
-            copies = (*map(_empty_like, parts),)
-            self._results[key] = copies if isinstance(result, tuple) else copies[0]
-        return result
-
-
-def _without_data(argument: object) -> object:
-    """Return what a result's shape and type can depend on, in hashable form."""
-    if isinstance(argument, Tensor):
-        # The values of an index on the CPU can decide a shape, so it matches nothing.
-        return (argument.shape, argument.stride(), argument.dtype) if argument.is_meta else object()
-    if isinstance(argument, list | tuple):
-        return tuple(map(_without_data, argument))
-    return repr(argument)  # tells 1 from 1.0
-
-
-def _empty_like(tensor: Tensor) -> Tensor:
-    return torch.empty_strided(tensor.shape, tensor.stride(), dtype=tensor.dtype, device="meta")
+        return result_of(operation, args, kwargs or {})
 
 
 def _deform_operator(network: Network) -> object:

@@ -185,13 +185,15 @@ def _downloads(network: Network, sizes: Mapping[str, int]) -> str:
         name: source for name, source in sources.items() if pretrained.needs_download(name, source)
     }
     if not missing:
-        return f"{network.name} downloads nothing: its {_listed(sources)} can be read from disk."
+        return (
+            f"{network.name} downloads nothing: its {_join_words(sources)} can be read from disk."
+        )
     locations = (
         f"{source.location} (licence {source.licence or 'not stated'})"
         for source in missing.values()
     )
     size = _size(sum(sizes.get(name, 0) for name in missing))
-    return f"{network.name} downloads about {size} from huggingface.co: {_listed(locations)}."
+    return f"{network.name} downloads about {size} from huggingface.co: {_join_words(locations)}."
 
 
 def _rate(device: str, speed: Speed) -> float:
@@ -234,6 +236,6 @@ def duration(seconds: float) -> str:
     return f"{seconds:.0f} s"
 
 
-def _listed(words: Iterable[str]) -> str:
+def _join_words(words: Iterable[str]) -> str:
     *first, last = words
     return f"{', '.join(first)} and {last}" if first else last

@@ -54,6 +54,8 @@ def _is_meta(value: object) -> bool:
 
 def _key(value: object) -> Hashable:
     if isinstance(value, Tensor):
+        if not value.is_meta and value.dtype == torch.bool:
+            return object()  # a mask's values decide the result's shape, so it matches nothing
         return value.shape, value.stride(), value.dtype, value.is_meta
     return tuple(map(_key, value)) if isinstance(value, list | tuple) else (type(value), value)
 

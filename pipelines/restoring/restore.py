@@ -168,7 +168,7 @@ def restore_passes(
                     )
                 )
             else:
-                restored = _tiled(
+                restored = _restore_tiles(
                     run,
                     inputs,
                     first,
@@ -198,7 +198,7 @@ def _to_image(frame: Tensor, name: str, deep: bool = False) -> np.ndarray:
     return to_frame(frame, deep)
 
 
-def _tiled(
+def _restore_tiles(
     run: Runner,
     inputs: Sequence[Input],
     first: int,

@@ -89,7 +89,7 @@ class Runner:
             kept = self.outputs(inputs, first, last)
             sharing = partial(self.shared_flow.around, 2 * first, 2 * (len(inputs) - last))
             if self.streams:
-                yield from self._streamed(clip, priors, size, kept, sharing)
+                yield from self._stream_frames(clip, priors, size, kept, sharing)
                 return
             with sharing():
                 restored = self.forward(clip, priors, size, kept)
@@ -117,7 +117,7 @@ class Runner:
         """Whether the frames of a pass leave as they are made."""
         return can_stream(self.network) and not self.mirrored
 
-    def _streamed(
+    def _stream_frames(
         self,
         clip: Tensor,
         priors: Mapping[str, Tensor],

@@ -81,7 +81,7 @@ class Wanted:
         """
         native = (round(network.scale * lr[0]), round(network.scale * lr[1]))
         exact = self._exact()
-        written = exact or self._scaled(lr, multiples) or native
+        written = exact or self._scaled_size(lr, multiples) or native
         direct = (
             network.any_scale and self != Wanted() and (exact is not None or written[0] >= lr[0])
         )
@@ -96,7 +96,7 @@ class Wanted:
                 f"{network.name} restores {_text(lr)} to {_text(made)}, which is then resized to "
                 f"{_text(written)}"
             )
-        if not exact and (unrounded := self._scaled(lr, (1, 1))) and unrounded != written:
+        if not exact and (unrounded := self._scaled_size(lr, (1, 1))) and unrounded != written:
             notes.append(
                 f"frames of {_text(unrounded)} become {_text(written)}, as the codec needs even "
                 "sides"
@@ -114,7 +114,7 @@ class Wanted:
 
     def cheapest(self, network: Network, lr: Size) -> Network:
         """The form of a network that suffices for this size, see `Network.for_scale`."""
-        size = self._exact() or self._scaled(lr, (1, 1))
+        size = self._exact() or self._scaled_size(lr, (1, 1))
         return network.for_scale(max(size[0] / lr[0], size[1] / lr[1])) if size else network
 
     def _exact(self) -> Size | None:
@@ -128,7 +128,7 @@ class Wanted:
             )
         return int(match[1]), int(match[2])
 
-    def _scaled(self, lr: Size, multiples: Size) -> Size | None:
+    def _scaled_size(self, lr: Size, multiples: Size) -> Size | None:
         factor = (
             self.height / lr[0] if self.height else self.width / lr[1] if self.width else self.scale
         )

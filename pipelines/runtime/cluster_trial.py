@@ -71,7 +71,7 @@ def try_cluster() -> Iterator[Check]:
             on_gpus = gpus.available(gpus.wanted() or 1)
             nodes = [node for node in ray.nodes() if node["Alive"]]
             calls = [_start_on(node, on_gpus) for node in nodes]
-            expected = _restored("cpu")
+            expected = _restore_random_clip("cpu")
             healthy = True
             for node, call in zip(nodes, calls, strict=True):
                 check = _node_check(node, call, expected)
@@ -80,7 +80,7 @@ def try_cluster() -> Iterator[Check]:
             if healthy and (address := dvc_remote.trial_address(params.find().parent)):
                 yield _remote_check(nodes, address)
             yield (
-                _training(on_gpus)
+                _check_training(on_gpus)
                 if healthy
                 else Check("training", False, "not tried: fix the nodes first")
             )
@@ -96,7 +96,7 @@ def _network() -> models.Network:
     )
 
 
-def _restored(device: str) -> np.ndarray:
+def _restore_random_clip(device: str) -> np.ndarray:
     """Restore a fixed random clip on a device; returns (T, H, W, 3) in 8-bit levels."""
     frames = np.random.default_rng(0).integers(0, 256, (_FRAMES, _SIDE, _SIDE, 3), dtype=np.uint8)
     return np.stack(
@@ -121,7 +121,7 @@ def _examine_node() -> tuple[str, dict[str, str], np.ndarray]:
     return (
         torch.cuda.get_device_name() if device == "cuda" else "CPU",
         _versions(),
-        _restored(device),
+        _restore_random_clip(device),
     )
 
 
@@ -198,7 +198,7 @@ def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
     return Check("DVC remote", True, "every node reaches it", needed=False)
 
 
-def _training(on_gpus: bool) -> Check:
+def _check_training(on_gpus: bool) -> Check:
     capacity = gpus.present() if on_gpus else min(2, int(ray.cluster_resources().get("CPU", 0)))
     count = max(1, min(capacity, gpus.wanted() or capacity))
     workers = trainer.Workers(count, 1, on_gpus, bool(settings.TRAIN_SHARDED.get()))

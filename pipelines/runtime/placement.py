@@ -66,18 +66,18 @@ def choose_placement(
     if settings.IN_PROCESS.get():
         if gpu := network and may_use_gpu():
             numerics.configure_inference()
-        yield _noted(Place("cuda" if gpu else "cpu", 0.0, here=True), work)
+        yield _note_device(Place("cuda" if gpu else "cpu", 0.0, here=True), work)
         return
     threshold = settings.SMALL_SECONDS.get()
     small = seconds is not None and seconds < threshold
     if small and _is_local() and not (network and may_use_gpu()):
-        yield _noted(Place("cpu", 0.0, here=True), work)
+        yield _note_device(Place("cpu", 0.0, here=True), work)
         return
     from pipelines.runtime.ray import cluster  # Ray takes a second to import
 
     with cluster.connect():
         share = cluster.gpu_share() if network else 0.0
-        yield _noted(Place("cuda" if share else "cpu", share, here=False), work)
+        yield _note_device(Place("cuda" if share else "cpu", share, here=False), work)
 
 
 def on_worker(function: Callable[[], T], reserve: bool = False) -> T:
@@ -128,7 +128,7 @@ def pixels(store: Store, clips: Iterable[str] | None = None) -> int:
     return sum(lengths[name] for name in names) * first.height * first.width
 
 
-def _noted(place: Place, work: Path | None) -> Place:
+def _note_device(place: Place, work: Path | None) -> Place:
     if work is not None:
         devices_used.note(work, place.device)
     return place

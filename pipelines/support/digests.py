@@ -14,7 +14,7 @@ from pathlib import Path
 def sha256(path: Path) -> str:
     """The SHA-256 of a file, as hex digits."""
     status = path.stat()
-    return _hashed(path, status.st_size, status.st_mtime_ns)
+    return _cached_sha256(path, status.st_size, status.st_mtime_ns)
 
 
 def of_text(text: str) -> str:
@@ -28,7 +28,7 @@ def md5(content: bytes) -> str:
 
 
 @functools.cache  # metrics verify their weights for every clip, and VGG16 has half a gigabyte
-def _hashed(path: Path, size: int, modified: int) -> str:
+def _cached_sha256(path: Path, size: int, modified: int) -> str:
     return _of_content(path)
 
 

@@ -127,10 +127,10 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
         )
         log.info(f"downloading {url}{size}")
         with file.open("ab" if start else "wb") as out:
-            out.writelines(_shown(itertools.chain([first], chunks), start, total))
+            out.writelines(_with_progress(itertools.chain([first], chunks), start, total))
 
 
-def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[bytes]:
+def _with_progress(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[bytes]:
     """Pass the chunks through, showing a progress bar on a terminal, else periodic lines."""
     from rich.console import Console
     from rich.progress import (

@@ -113,7 +113,7 @@ class Repository:
     @contextmanager
     def importing(self) -> Iterator[None]:
         """Give the repository's modules their names within the block; names that were free stay."""
-        hidden = {name: sys.modules.pop(name) for name in self._loaded()}
+        hidden = {name: sys.modules.pop(name) for name in self._loaded_modules()}
         taken = {name for name in self._homes if name in hidden or PathFinder.find_spec(name)}
         sys.modules.update(self._modules)
         sys.meta_path.insert(0, self)
@@ -123,13 +123,13 @@ class Repository:
             sys.meta_path.remove(self)
             if self not in sys.meta_path:
                 sys.meta_path.append(self)  # for imports inside `forward`
-            self._modules = {name: sys.modules[name] for name in self._loaded()}
+            self._modules = {name: sys.modules[name] for name in self._loaded_modules()}
             for name in self._modules:
                 if name.partition(".")[0] in taken:
                     del sys.modules[name]
             sys.modules.update(hidden)
 
-    def _loaded(self) -> list[str]:
+    def _loaded_modules(self) -> list[str]:
         return [name for name in list(sys.modules) if name.partition(".")[0] in self._homes]
 
 

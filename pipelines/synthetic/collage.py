@@ -117,7 +117,7 @@ def _footage(spec: Collage, name: str, split: Split) -> Iterator[np.ndarray]:
         for _ in range(rng.integers(0, 3))
     ]
     if restless:
-        layers = [_writhing(variety, layer) for layer in layers]
+        layers = [_add_deformation(variety, layer) for layer in layers]
     exposure = (
         np.linspace(0, rng.uniform(0.2, 0.6), 3)
         if rng.random() < (0.5 if restless else 0.25)
@@ -183,7 +183,7 @@ def _layer(
     )
 
 
-def _writhing(rng: np.random.Generator, layer: _Layer) -> _Layer:
+def _add_deformation(rng: np.random.Generator, layer: _Layer) -> _Layer:
     """Add a strong, fast deformation to a layer, which codecs and optical flow follow poorly."""
     height, width = layer.bends.shape[1:3]
     cell = _log_uniform(rng, 24, 80)

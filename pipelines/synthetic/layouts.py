@@ -63,13 +63,13 @@ class Set:
 
     def ground(self, *kinds: str) -> str:
         """Draw the name of a ground texture: a photograph, or a pattern of one of these kinds."""
-        return self._mixed(textures.GROUNDS[self.split], kinds)
+        return self._draw_kind(textures.GROUNDS[self.split], kinds)
 
     def distance(self) -> str:
         """Draw the name of a texture for the distant background."""
-        return self._mixed(textures.VIEWS[self.split], ("hills",))
+        return self._draw_kind(textures.VIEWS[self.split], ("hills",))
 
-    def _mixed(self, photographs: tuple[str, ...], kinds: tuple[str, ...]) -> str:
+    def _draw_kind(self, photographs: tuple[str, ...], kinds: tuple[str, ...]) -> str:
         choices = [textures.photo(file) for file in photographs] + [""]
         return str(self.rng.choice(choices)) or self.pattern(*kinds)
 
@@ -228,7 +228,7 @@ def room(on: Set) -> Layout:
     on.card(
         Ellipse(ball, ball),
         on.pattern("chart", "fabric"),
-        _sliding(rng, rest, (0.7, 0, 0), 2.6, roll=3.0),
+        _draw_oscillation(rng, rest, (0.7, 0, 0), 2.6, roll=3.0),
     )
     rest = Pose(
         facing(rng.uniform(-0.2, 0.2)),
@@ -237,7 +237,7 @@ def room(on: Set) -> Layout:
     on.card(
         Ellipse(0.36, 0.36, 0.62),
         on.pattern("sign", "foliage"),
-        _sliding(rng, rest, (-0.35, 0.12, 0), 2.2, roll=1.0),
+        _draw_oscillation(rng, rest, (-0.35, 0.12, 0), 2.2, roll=1.0),
     )
     rest = Pose(
         facing(rng.uniform(-0.3, 0.3)),
@@ -246,7 +246,7 @@ def room(on: Set) -> Layout:
     on.card(
         Rectangle(0.3, 0.36, 0.06),
         on.picture(),
-        _sliding(rng, rest, (0.25, 0.05, 0.2), 2.0, rock=(0.35, 0, 0.15)),
+        _draw_oscillation(rng, rest, (0.25, 0.05, 0.2), 2.0, rock=(0.35, 0, 0.15)),
     )
     lamp = Lamp(
         (rng.uniform(-1, 1), -1.2, rng.uniform(1.2, 2.2)),
@@ -286,7 +286,7 @@ def street(on: Set) -> Layout:
             on.pattern("planks"),
             Motion(Pose(FRONT, np.array([x, ground - 1.3, z + 0.02]))),
         )
-        sway = _sliding(
+        sway = _draw_oscillation(
             rng, Pose(FRONT, np.array([x, ground - 3.2, z])), (0.06, 0, 0), 2.4, rock=(0, 0, 0.03)
         )
         on.card(_crown(rng, rng.uniform(1.4, 1.8)), on.pattern("foliage"), sway)
@@ -299,7 +299,7 @@ def street(on: Set) -> Layout:
     on.box(
         (3.0, 1.7, 1.6),
         (on.picture(), paint, on.pattern("plaster")),
-        _sliding(rng, rest, (1.6, 0, 0), 3.4),
+        _draw_oscillation(rng, rest, (1.6, 0, 0), 3.4),
     )
     wheel = 0.5
     rest = Pose(
@@ -309,14 +309,16 @@ def street(on: Set) -> Layout:
     on.card(
         Ellipse(wheel, wheel, 0.5),
         on.pattern("chart", "fabric", "sign"),
-        _sliding(rng, rest, (1.0, 0, 0), 3.0, roll=3.0),
+        _draw_oscillation(rng, rest, (1.0, 0, 0), 3.0, roll=3.0),
     )
     rest = Pose(
         facing(0, 0, 0.5), np.array([hand * rng.uniform(0.2, 1.2), -0.75, rng.uniform(4.4, 5.2)])
     )
     kite = Polygon(((0, -0.55), (0.38, -0.1), (0, 0.6), (-0.38, -0.1)))
     on.card(
-        kite, on.pattern("fabric"), _sliding(rng, rest, (0.5, 0.25, 0.3), 2.4, rock=(0.3, 0.2, 0.5))
+        kite,
+        on.pattern("fabric"),
+        _draw_oscillation(rng, rest, (0.5, 0.25, 0.3), 2.4, rock=(0.3, 0.2, 0.5)),
     )
     lamp = Lamp(
         (rng.uniform(-6, 6), -14, rng.uniform(-8, 0)),
@@ -364,22 +366,22 @@ def table(on: Set) -> Layout:
         facing(rng.uniform(-0.4, 0.4), -0.25), np.array([rng.uniform(-0.1, 0.2), top - 0.27, 1.95])
     )
     on.card(Rectangle(0.4, 0.27, 0.03), on.picture(), Motion(rest))
-    slide = _sliding(
+    slide = _draw_oscillation(
         rng, flat(hand * rng.uniform(-0.1, 0.3), 0.85, 0.05), (0.22, 0, 0.06), 2.2, rock=(0, 0, 0.5)
     )
     on.card(Rectangle(0.17, 0.12, 0.025), on.pattern("sign"), slide)
     on.card(
         Ellipse(0.11, 0.11),
         on.pattern("chart", "fabric"),
-        _sliding(
+        _draw_oscillation(
             rng, flat(-hand * 0.3, rng.uniform(0.7, 0.9), 0.08), (0.16, 0, 0.1), 2.6, roll=2.5
         ),
     )
-    ring = _sliding(
+    ring = _draw_oscillation(
         rng, flat(hand * 0.35, rng.uniform(0.65, 0.8), 0.12), (-0.14, -0.03, 0.08), 2.0, roll=1.5
     )
     on.card(Ellipse(0.12, 0.09, 0.55), on.pattern("foliage", "fabric"), ring)
-    leaf = _sliding(
+    leaf = _draw_oscillation(
         rng,
         Pose(facing(0.3, -0.9), np.array([-hand * 0.25, top - 0.4, 0.75])),
         (0.1, 0.06, 0.08),
@@ -398,7 +400,7 @@ def table(on: Set) -> Layout:
 LAYOUTS: tuple[Callable[[Set], Layout], ...] = (room, street, table)
 
 
-def _sliding(
+def _draw_oscillation(
     rng: np.random.Generator,
     rest: Pose,
     swing: Vector,

@@ -300,7 +300,7 @@ class View:
         """
         nearest = np.zeros((len(y), len(x)), x.dtype)
         index = np.zeros(nearest.shape, np.uint8)
-        for number, surface, across, down in self._facing:
+        for number, surface, across, down in self._visible_surfaces:
             box = slice(*y.searchsorted(down)), slice(*x.searchsorted(across))
             if not nearest[box].size:
                 continue
@@ -339,7 +339,7 @@ class View:
         # of them.
         lowest_so_far = np.maximum.accumulate(y)
         highest_to_come = np.minimum.accumulate(y[::-1])[::-1].copy()
-        for number, surface, (left, right), (top, bottom) in self._facing:
+        for number, surface, (left, right), (top, bottom) in self._visible_surfaces:
             run = slice(lowest_so_far.searchsorted(top), highest_to_come.searchsorted(bottom))
             m = self.unproject[number]
             other = m[2, 0] * x[run]
@@ -355,7 +355,7 @@ class View:
         return hidden
 
     @cached_property
-    def _facing(self) -> list[tuple[int, Surface, Span, Span]]:
+    def _visible_surfaces(self) -> list[tuple[int, Surface, Span, Span]]:
         """The index, surface and image bounds (x, y) of each surface that may be visible.
 
         Only the far sides of closed bodies are omitted.

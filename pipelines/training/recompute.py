@@ -32,9 +32,9 @@ def recompute(network: nn.Module) -> None:
     if isinstance(network, Network):
         network.recomputes = True
     for module in _heavy(network):
-        module.forward = partial(_checkpointed, module.forward)
+        module.forward = partial(_with_checkpointing, module.forward)
     if isinstance(network, SubPixelNetwork):
-        network.upsample = partial(_checkpointed, network.upsample)  # type: ignore[method-assign]
+        network.upsample = partial(_with_checkpointing, network.upsample)  # type: ignore[method-assign]
 
 
 def _heavy(module: nn.Module) -> Iterator[nn.Module]:
@@ -53,7 +53,7 @@ def _heavy(module: nn.Module) -> Iterator[nn.Module]:
 
 # Used with `partial` instead of a closure, so that a deep copy of the network calls its own
 # methods.
-def _checkpointed(method: Callable[..., Any], *arguments: Any) -> Any:
+def _with_checkpointing(method: Callable[..., Any], *arguments: Any) -> Any:
     if not torch.is_grad_enabled():
         return method(*arguments)
     return checkpoint(method, *arguments, use_reentrant=False)

@@ -48,7 +48,7 @@ def restoration_task(
             the network takes.
     """
     prior_paths = priors or {}
-    created, notes = _initialised(network, options, training, start)
+    created, notes = _initialise(network, options, training, start)
     if set(prior_paths) != set(created.priors):
         needed, provided = (
             " and ".join(sorted(names)) or "no priors" for names in (created.priors, prior_paths)
@@ -82,10 +82,10 @@ def initial_network(
     Raises:
         VSRError: as `begin_with`, or the initial checkpoint lacks a frozen part.
     """
-    return _initialised(network, options, training, start)[0]
+    return _initialise(network, options, training, start)[0]
 
 
-def _initialised(
+def _initialise(
     network: str, options: Mapping[str, object], training: Training, start: Path | None
 ) -> tuple[Network, list[Note]]:
     """Return `initial_network`, and notes on where `initial: near_base` did not apply."""

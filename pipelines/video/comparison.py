@@ -159,7 +159,7 @@ def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
             least,
             *(
                 error(-_packet_shift(planned, found, file, *tracks))
-                for tracks in _copied(planned, found)
+                for tracks in _copied_tracks(planned, found)
             ),
         ]
     )
@@ -168,7 +168,7 @@ def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
 def _sound_starts(planned: Plan, found: VideoInfo, file: Path) -> list[str]:
     """A phrase for each copied audio track that starts at another time than in the source."""
     differences = []
-    for new, old in _copied(planned, found):
+    for new, old in _copied_tracks(planned, found):
         shift = abs(found.sound[new].start - planned.info.sound[old].start)
         if shift > _tolerance(found):
             shift = abs(_packet_shift(planned, found, file, new, old))
@@ -177,7 +177,7 @@ def _sound_starts(planned: Plan, found: VideoInfo, file: Path) -> list[str]:
     return differences
 
 
-def _copied(planned: Plan, found: VideoInfo) -> list[tuple[int, int]]:
+def _copied_tracks(planned: Plan, found: VideoInfo) -> list[tuple[int, int]]:
     """The (index in the new file, index in the source) of each copied audio track.
 
     The list is empty if the new file has more or fewer audio tracks than were copied.

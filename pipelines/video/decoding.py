@@ -69,7 +69,7 @@ def decode(
         to_rgb = _RgbConverter(
             matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"), info.range
         )
-        frames = _displayed(file, info, kept)
+        frames = _displayed_frames(file, info, kept)
         for frame in fields.undone(frames) if fields else frames:
             yield rotated(to_rgb(frame), file.rotation)
 
@@ -77,11 +77,13 @@ def decode(
 def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:
     """Yield the stored, unrotated luma of each frame, (H, W) uint8. Arguments as in `decode`."""
     with VideoReader(path, info.raw) as file:
-        for frame in _displayed(file, info, kept):
+        for frame in _displayed_frames(file, info, kept):
             yield frame.to_ndarray(format="gray")
 
 
-def _displayed(file: VideoReader, info: VideoInfo, kept: range | None) -> Iterator[av.VideoFrame]:
+def _displayed_frames(
+    file: VideoReader, info: VideoInfo, kept: range | None
+) -> Iterator[av.VideoFrame]:
     """Yield the displayed frames with the indices `kept`; repeats fill in for dropped frames."""
 
     def repeated() -> Iterator[av.VideoFrame]:

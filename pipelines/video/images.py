@@ -95,7 +95,7 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
         return Header(size, deep=True)
     if data.startswith(PNG_SIGNATURE[: len(data)]):  # an empty file counts as truncated
         if len(data) < _PNG_HEADER:
-            raise _damaged(name)
+            raise _damage_error(name)
         width, height, bits = struct.unpack(">IIB", data[16:25])
         orientation = _png_orientation(data)
     elif path.suffix.lower() not in PICTURES - {".png", EXR} and data[:3] != b"\xff\xd8\xff":
@@ -298,7 +298,7 @@ def _check_chunks(data: bytes, name: str) -> bool:
         if kind == b"IEND":
             return plain
         position = end + 4
-    raise _damaged(name)
+    raise _damage_error(name)
 
 
 def _png_orientation(data: bytes) -> int:
@@ -327,7 +327,7 @@ def _opencv(data: bytes, name: str, size: tuple[int, int], flags: int) -> np.nda
             "cut it into parts."
         ) from error
     if pixels is None or pixels.shape[:2] != size:
-        raise _damaged(name)
+        raise _damage_error(name)
     return pixels
 
 
@@ -336,7 +336,7 @@ def _pillow(data: bytes, name: str) -> Image.Image:
     try:
         return Image.open(io.BytesIO(data))
     except (UnidentifiedImageError, OSError, SyntaxError, ValueError, struct.error) as error:
-        raise _damaged(name) from error
+        raise _damage_error(name) from error
 
 
 def _read_pillow(data: bytes, name: str) -> np.ndarray:
@@ -345,7 +345,7 @@ def _read_pillow(data: bytes, name: str) -> np.ndarray:
         try:
             picture.load()
         except (OSError, SyntaxError, ValueError, struct.error) as error:
-            raise _damaged(name) from error
+            raise _damage_error(name) from error
         upright: Image.Image = ImageOps.exif_transpose(picture) or picture
         if upright.mode in _ALPHA or "transparency" in upright.info:
             return np.array(upright.convert("RGBA"))
@@ -357,5 +357,5 @@ def _read_pillow(data: bytes, name: str) -> np.ndarray:
         return np.array(upright.convert("RGB"))
 
 
-def _damaged(name: str) -> VSRError:
+def _damage_error(name: str) -> VSRError:
     return VSRError(f"{name} is damaged or cut short: copy or export it again.")

@@ -125,7 +125,7 @@ def plan(
     suffix = target.suffix.lower()
     how = replace(how, aspect=_pixel_aspect(info, size))
     sound = tuple(
-        Track(track.codec, None) if silent else _sound(source, index, track, suffix)
+        Track(track.codec, None) if silent else _plan_audio(source, index, track, suffix)
         for index, track in enumerate(info.sound)
     )
     subtitles = tuple(
@@ -228,7 +228,7 @@ def _pixel_aspect(info: VideoInfo, size: tuple[int, int]) -> Fraction:
     return (info.pixel_aspect * down / across).limit_denominator(1000)
 
 
-def _sound(source: Path, index: int, track: Sound, suffix: str) -> Track:
+def _plan_audio(source: Path, index: int, track: Sound, suffix: str) -> Track:
     stream = f"a:{index}"
     if (
         track.codec in _MP4_SOUND

@@ -108,12 +108,12 @@ def local(name: str) -> Path | None:
     """
     weights = find(name)
     if weights.shipped:
-        return _shipped(name, weights)
+        return _shipped_file(name, weights)
     candidates = (_find(folder, name, weights) for folder in folders())
-    return next((path for path in candidates if path is not None), None) or _renamed(weights)
+    return next((path for path in candidates if path is not None), None) or _find_by_digest(weights)
 
 
-def _shipped(name: str, weights: Weights) -> Path:
+def _shipped_file(name: str, weights: Weights) -> Path:
     ((file, sha256),) = weights.files.items()
     path = checkout.CODE / weights.url / file
     if not path.is_file() or digests.sha256(path) != sha256:
@@ -124,7 +124,7 @@ def _shipped(name: str, weights: Weights) -> Path:
     return path
 
 
-def _renamed(weights: Weights) -> Path | None:
+def _find_by_digest(weights: Weights) -> Path | None:
     """Find weights by their sha256 under any file name in the folders of `VSR_WEIGHTS`.
 
     Returns None on other nodes than the driver's, which cannot search those folders.

@@ -49,7 +49,7 @@ def with_entry(text: str, keys: Keys, entry: str) -> str:
         end = _end(text, node.value[-1][1])
         edited = f"{text[:end]}, {flow(new)[1:-1]}{text[end:]}"
     elif node.value:  # an alias
-        edited = _replaced(text, node, flow(_value(_parse(text), keys) | new))
+        edited = _replace_node(text, node, flow(_value(_parse(text), keys) | new))
     else:  # `{}`, whose comment stays in its column
         start, end = node.start_mark.index, node.end_mark.index
         rest = text[end : _line_end(text, end)]
@@ -57,7 +57,7 @@ def with_entry(text: str, keys: Keys, entry: str) -> str:
             text[:start] + " " * (end - start) + rest if rest.strip() else text[:start].rstrip(" ")
         )
         edited = _below(head + text[end + len(rest) :], len(head), key.start_mark.column + 2, entry)
-    return _checked(text, edited, keys, new)
+    return _check_edit(text, edited, keys, new)
 
 
 def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
@@ -72,7 +72,7 @@ def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
     if not new:
         return text
     if not isinstance(node, yaml.SequenceNode) or not node.value:
-        edited = _replaced(text, node, flow([*existing, *new]))
+        edited = _replace_node(text, node, flow([*existing, *new]))
     elif node.flow_style:
         end = _end(text, node.value[-1])
         edited = f"{text[:end]}, {flow(new)[1:-1]}{text[end:]}"
@@ -84,7 +84,7 @@ def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
             column - text.rfind("\n", 0, column) - 1,
             yaml.safe_dump(new).rstrip(),
         )
-    return _checked(text, edited, keys, new)
+    return _check_edit(text, edited, keys, new)
 
 
 def values_of(text: str) -> Any:
@@ -259,12 +259,12 @@ class _Revision:
             return True
         if not (isinstance(shared, dict) and isinstance(new, dict) and shared.keys() <= new.keys()):
             return False
-        self._replace(node, f"{{<<: {node.value}, {flow(_differing(new, shared))[1:]}")
+        self._replace(node, f"{{<<: {node.value}, {flow(_differences(new, shared))[1:]}")
         return True
 
     def _change_mapping(self, node: Any, new: dict[Any, Any]) -> bool:
         merged: dict[Any, Any] = {}
-        for source in _merged(node):
+        for source in _merged_nodes(node):
             if source.tag == "alias" and not isinstance(self._anchored.get(source.target), dict):
                 return False
             merged = (
@@ -272,7 +272,9 @@ class _Revision:
             ) | merged
         own = {_content(key): (key, value) for key, value in node.value if key.tag != _MERGE}
         removed = [pair for name, pair in own.items() if name not in new]
-        added = {name: value for name, value in _differing(new, merged).items() if name not in own}
+        added = {
+            name: value for name, value in _differences(new, merged).items() if name not in own
+        }
         if merged.keys() - new.keys() or (added and not node.value):
             return False
         if removed and (
@@ -329,7 +331,7 @@ def _content(node: Any) -> Any:
     if isinstance(node, yaml.MappingNode):
         merged = {
             key: value
-            for source in reversed(_merged(node))
+            for source in reversed(_merged_nodes(node))
             for key, value in _content(source).items()
         }
         return merged | {
@@ -340,7 +342,7 @@ def _content(node: Any) -> Any:
     return yaml.constructor.SafeConstructor().construct_object(node)
 
 
-def _merged(mapping: Any) -> list[Any]:
+def _merged_nodes(mapping: Any) -> list[Any]:
     """The nodes that a mapping merges with `<<`. If several have a key, the first one wins."""
     return [
         source for key, value in mapping.value if key.tag == _MERGE for source in _sources(value)
@@ -354,13 +356,13 @@ def _sources(merged: Any) -> list[Any]:
 def _same(first: Any, second: Any) -> bool:
     """Whether two values are equal, with 1, 1.0 and true counting as different."""
     if isinstance(first, dict) and isinstance(second, dict):
-        return first.keys() == second.keys() and not _differing(first, second)
+        return first.keys() == second.keys() and not _differences(first, second)
     if isinstance(first, list) and isinstance(second, list):
         return len(first) == len(second) and all(map(_same, first, second))
     return repr(first) == repr(second)
 
 
-def _differing(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
+def _differences(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
     return {
         key: value for key, value in new.items() if key not in old or not _same(value, old[key])
     }
@@ -414,11 +416,11 @@ def _below(text: str, index: int, column: int, lines: str) -> str:
     return f"{text[:end]}\n{textwrap.indent(lines, ' ' * column)}{text[end:] or chr(10)}"
 
 
-def _replaced(text: str, node: Any, new: str) -> str:
+def _replace_node(text: str, node: Any, new: str) -> str:
     return text[: node.start_mark.index] + new + text[node.end_mark.index :]
 
 
-def _checked(text: str, edited: str, keys: Keys, new: Any) -> str:
+def _check_edit(text: str, edited: str, keys: Keys, new: Any) -> str:
     """Return `edited` if its value at `keys` is that of `text` plus `new`; otherwise raise."""
     wanted = _value(_parse(text), keys)
     try:

@@ -29,7 +29,7 @@ def run(arguments: Namespace) -> None:
     external = params.entry("external method", loaded.externals, name)
     split = params.entry("tested corpus", loaded.tests.corpora, corpus).split
     timing = (
-        _timed(name, external, corpus, split, stage)
+        _time_command(name, external, corpus, split, stage)
         if external.command and external.corpus in (None, corpus)
         else None
     )
@@ -52,7 +52,9 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
-def _timed(name: str, external: params.External, corpus: str, split: str, stage: Stage) -> Timing:
+def _time_command(
+    name: str, external: params.External, corpus: str, split: str, stage: Stage
+) -> Timing:
     """Time one run of the command on the first clip of the split, from launch to exit.
 
     The delay assumes that the tool restores no frame before it has received the whole clip.

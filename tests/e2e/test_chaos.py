@@ -15,7 +15,7 @@ from tests.support.project import SCORE, TRAIN, clone, smallest
 @pytest.mark.timeout(2400)
 @pytest.mark.long
 @pytest.mark.parametrize(("faults", "stages"), [(1, (SCORE,)), (5, (TRAIN, SCORE))])
-def test_what_random_kills_leave_is_what_none_leave(
+def test_random_kills_change_no_output(
     tmp_path: Path, faults: int, stages: tuple[str, ...]
 ) -> None:
     """In the short forms, test_repro.py kills a training, test_pool.py workers, and

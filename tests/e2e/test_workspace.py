@@ -13,7 +13,7 @@ import zipfile
 import pandas as pd
 import pytest
 
-from pipelines.runtime import job, shortcuts, submit
+from pipelines.runtime import job, shortcuts, submission
 from pipelines.workspace import yaml_editor
 from tests.support.front_door import error, film, tree
 from tests.support.project import ROOT, Project, install, wheel
@@ -155,7 +155,7 @@ def test_the_same_bytes_without_shortcuts(workspace):
     assert workspace.locked() == before
 
 
-def test_weights_that_cannot_be_had_are_named_first(workspace, tmp_path):
+def test_unavailable_weights_are_named_first(workspace, tmp_path):
     text = PARAMS.replace("metrics: [psnr]", "metrics: [psnr, niqe]")
     text = yaml_editor.with_entry(
         text,
@@ -197,9 +197,9 @@ def test_a_claim_is_checked_and_judged(workspace):
 
 def test_a_job_has_the_code_and_the_networks(workspace, tmp_path):
     workspace.run("dvc", "remote", "add", "--local", "--default", "store", str(tmp_path / "remote"))
-    wanted = submit.submission(workspace.root, ["adopt"], 1, {})
+    wanted = submission.submission(workspace.root, ["adopt"], 1, {})
     assert "networks/mine.py" in wanted.files
-    with submit._packed(wanted) as package:
+    with submission.pack(wanted) as package:
         assert "pipelines/cli/__main__.py" in zipfile.ZipFile(package / job.CODE).namelist()
         job._check_out(package, tmp_path / "job", wanted.commit)
     where = "import models, sys; sys.exit(not models.__file__.startswith(sys.argv[1]))"

@@ -18,7 +18,7 @@ import ray.autoscaler
 import yaml
 
 from pipelines.params import ROOT
-from pipelines.runtime.submit import FORWARDED
+from pipelines.runtime.submission import FORWARDED
 
 INFRA = ROOT / "infra"
 LOCKED = dict(

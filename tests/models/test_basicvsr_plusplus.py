@@ -235,7 +235,7 @@ def test_clips_of_one_network_do_not_depend_on_those_before() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("axis", [-1, -2])
 @pytest.mark.parametrize("motion", [(0, 0), (2, -1)])
-def test_what_is_moved_is_restored_moved(motion: tuple[int, int], axis: int) -> None:
+def test_a_shifted_input_gives_a_shifted_output(motion: tuple[int, int], axis: int) -> None:
     """By whole pixels, where the flow is constant."""
     network = small(blocks=1)
     for parameter in network.spynet.parameters():

@@ -133,7 +133,7 @@ def plain_dap(clip: np.ndarray, state: State, network: Network) -> np.ndarray:
 
 
 @pytest.mark.parametrize("row", WITHOUT)
-def test_it_is_the_plain_one(row: str) -> None:
+def test_the_network_equals_a_plain_implementation(row: str) -> None:
     network = small(**WITHOUT[row])
     clip = torch.rand(
         1, 3, 3, 7, 6, dtype=torch.float64, generator=torch.Generator().manual_seed(1)

@@ -128,9 +128,7 @@ def check_plain(options: dict[str, Any], height: int, width: int, size: tuple[in
     ids=str,
 )
 @pytest.mark.parametrize("size", [(24, 28), (30, 35), (43, 51)])
-def test_what_is_the_same_everywhere_stays_so(
-    options: dict[str, Any], size: tuple[int, int]
-) -> None:
+def test_constant_features_stay_constant(options: dict[str, Any], size: tuple[int, int]) -> None:
     """Constant features give an output that repeats with every LR pixel, whatever is matched or
     gated: there is no visible grid of patches.
     """
@@ -328,7 +326,7 @@ def test_offsets_move_points() -> None:
         )
 
 
-def test_what_a_frame_sees() -> None:
+def test_a_frame_depends_only_on_previous_frames() -> None:
     """The first frame depends on no flow and no other frame, later ones only on previous frames."""
     head = small()
     features, flows = clip_of(6, 5)

@@ -93,7 +93,7 @@ def test_a_mirrored_window_mirrors_the_fusion(tsa: bool) -> None:
 
 
 @pytest.mark.parametrize("axis", [-1, -2])
-def test_what_is_moved_is_restored_moved(axis: int) -> None:
+def test_a_shifted_input_gives_a_shifted_output(axis: int) -> None:
     """By multiples of four pixels, which are whole pixels on the coarsest level."""
     check_motion(small(reconstruction_blocks=1), axis, pixels=4, reach=92)
 

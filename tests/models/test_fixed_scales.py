@@ -60,7 +60,7 @@ def test_checkpoints_of_others_are_recognised(name: str, scale: int, tmp_path: P
 
 @pytest.mark.sampled(3)
 @each
-def test_they_learn_from_degraded_crops(name: str, scale: int, hr: Store) -> None:
+def test_fixed_scale_networks_learn_from_degraded_crops(name: str, scale: int, hr: Store) -> None:
     recipe = training(groups=[], degradation=[{"op": "bicubic", "scale": scale}], batch=2)
     network, crops = small(name, scale).train(), Degraded(recipe, hr)
     Restoration(network, recipe, crops)  # which checks that they fit together

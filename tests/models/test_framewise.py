@@ -233,9 +233,7 @@ def test_published_counts(
 
 
 @pytest.mark.parametrize(("name", "printed"), [("basicvsr", 1.760), ("basicvsr_plusplus", 2.408)])
-def test_what_rdg_is_compared_with_has_the_parameters_of_its_table(
-    name: str, printed: float
-) -> None:
+def test_rdgs_baselines_have_the_parameters_of_its_table(name: str, printed: float) -> None:
     profile = params.load().methods[name]["reduced"]
     with torch.device("meta"):
         network = models.create(name, **profile.options)

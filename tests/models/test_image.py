@@ -61,7 +61,7 @@ def tiny(architecture: str, path: Path) -> tuple[nn.Module, Path]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("architecture", TINY)
-def test_what_is_recognised_restores_frame_by_frame(architecture: str, tmp_path: Path) -> None:
+def test_a_recognised_network_restores_frame_by_frame(architecture: str, tmp_path: Path) -> None:
     theirs, path = tiny(architecture, tmp_path / "theirs.safetensors")
     network, scale = models.load(path), TINY[architecture][1]
     assert (network.name, network.options, network.scale, network.lookahead) == (
@@ -174,7 +174,7 @@ def test_a_network_for_grey_images_restores_each_channel(tmp_path: Path) -> None
     assert torch.allclose(networks.load(tmp_path / "grey.safetensors")(frames), expected, atol=1e-5)
 
 
-def test_what_is_no_network_of_rgb_images_is_refused(tmp_path: Path) -> None:
+def test_networks_of_other_than_rgb_images_are_refused(tmp_path: Path) -> None:
     save_file(
         ESRGAN(in_nc=4, out_nc=4, num_filters=8, num_blocks=1).state_dict(),
         tmp_path / "four.safetensors",

@@ -171,7 +171,7 @@ def test_impossible_options(name: str) -> None:
 
 @pytest.mark.slow
 @each(RESTORING)
-def test_it_can_be_counted_without_being_computed(name: str) -> None:
+def test_operations_can_be_counted_without_computing(name: str) -> None:
     with torch.device("meta"):
         network = models.create(name, **TINY[name])
         inputs = [x.float() for x in example(network, 12, 16)]
@@ -517,7 +517,7 @@ def test_rows_are_treated_like_columns(name: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("axis", [-1, -2])
 @each(of_kind(RecurrentFeatures, EDVR, but=("dcgu", "dcgu_lite", *SAMPLING)))
-def test_what_is_moved_is_restored_moved(name: str, axis: int) -> None:
+def test_a_shifted_input_gives_a_shifted_output(name: str, axis: int) -> None:
     """Shifting a scene by four pixels shifts the restored scene. Four pixels are one pixel on
     EDVR's coarsest level. Borders are left out, where flow differs. DCGU is left out, because it
     has a grid of patches and searches the whole frame.

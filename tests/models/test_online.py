@@ -40,7 +40,7 @@ def test_a_clip_is_its_steps(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ONLINE)
-def test_what_follows_changes_nothing_and_what_was_changes_what_is_recurrent(name: str) -> None:
+def test_online_networks_ignore_later_frames_and_recurrent_ones_use_earlier(name: str) -> None:
     network = small(name)
     inputs = example(network, frames=4)
     expected = run(network, inputs)

@@ -169,7 +169,7 @@ def plain_rdg(
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-def test_it_is_the_plain_one(variant: str) -> None:
+def test_the_network_equals_a_plain_implementation(variant: str) -> None:
     network = small(variant=variant)
     clip, *priors = example(network, 7, 9)
     buffers = {name: x[0].numpy() for name, x in zip(network.priors, priors, strict=True)}

@@ -57,7 +57,7 @@ def tiny(**options: Any) -> models.Network:
     return models.create("realbasicvsr", **{**TINY, **options}).eval()
 
 
-def test_it_is_as_large_as_published() -> None:
+def test_the_size_is_as_published() -> None:
     with torch.device("meta"):
         network = models.create("realbasicvsr")
         without = models.create("basicvsr", blocks=20)

@@ -56,7 +56,7 @@ def test_dense_blocks_against_spandrel(scale: int, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["realesr_general", "realesr_animevideo"])
-def test_compact_networks_are_told_apart_and_equal_spandrels(name: str, tmp_path: Path) -> None:
+def test_compact_networks_are_recognised_and_equal_spandrels(name: str, tmp_path: Path) -> None:
     pytest.importorskip("spandrel")
     torch.manual_seed(0)
     network = models.create(name, channels=4).eval()

@@ -460,7 +460,7 @@ def test_masks_reach_as_far_as_their_branch_leads(
 
 
 @pytest.mark.parametrize("enhanced", [False, True])
-def test_what_is_added_after_the_blocks_is_carried_on_only_if_wanted(enhanced: bool) -> None:
+def test_enhanced_features_are_propagated_only_if_asked(enhanced: bool) -> None:
     network = small("seem_basicvsr", propagate_enhanced=enhanced)
     silence(network.seem["backward_pre"], network.seem["forward_pre"])
     clip, masks = example(5)

@@ -90,7 +90,7 @@ def shift(one: np.ndarray, other: np.ndarray) -> np.ndarray:
     return moved
 
 
-def test_what_pans_is_half_way_in_between() -> None:
+def test_a_pan_is_interpolated_half_way() -> None:
     """For motion-compensated cascades, to a tenth of an LR pixel; interpolation without flow shows
     no motion.
     """
@@ -116,7 +116,7 @@ def test_what_pans_is_half_way_in_between() -> None:
 
 @pytest.mark.parametrize("options", [{}, {"tsr": "profile2d"}])
 @pytest.mark.parametrize("name", ["ada_vsr", "temporal_profile"])
-def test_what_is_still_stays_still(name: str, options: dict[str, Any]) -> None:
+def test_a_still_clip_stays_still(name: str, options: dict[str, Any]) -> None:
     network = lively(name, **(options if name == "ada_vsr" else {})).double()
     clip = torch.rand(1, 1, 3, 9, 10, dtype=torch.float64).expand(1, 4, 3, 9, 10)
     restored = network(clip)
@@ -409,7 +409,7 @@ def test_frames_are_numbered_anew_and_too_small_to_tell_their_blur(
         ({"start": "scratch"}, "has no `training`: add it, or set `start` to a trained network"),
     ],
 )
-def test_what_is_not_trained_is_something_else(
+def test_an_untrained_experiment_refuses_other_settings(
     tmp_path: Path, change: dict[str, str], words: str
 ) -> None:
     tree = choices.shipped()

@@ -148,7 +148,7 @@ def test_an_ambiguous_name_has_no_match():
         (np.s_[1:7, 2:54, 2:70], {"frames": "middle", "size": "centre"}, np.s_[1:7]),
     ],
 )
-def test_what_an_entry_states_is_scored_without_loss(tmp_path, made, keys, true):
+def test_a_stated_alignment_is_scored_without_loss(tmp_path, made, keys, true):
     scene = scenes(8, 56, 72)
     truth = scene[:, 4:52, 4:68]
     (clip,) = media.open_source(put(tmp_path / "a", scene[made])).values()

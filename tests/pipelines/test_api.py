@@ -100,7 +100,7 @@ def test_options_apply_and_16_bits_stay():
         ([np.zeros((8, 8, 3), np.uint8), np.zeros((8, 9, 3), np.uint8)], "frame 1"),
     ],
 )
-def test_what_is_no_clip_is_refused(frames, told):
+def test_an_array_that_is_no_clip_is_refused(frames, told):
     for call in (
         lambda: api.restore(api.load(method="bicubic"), frames),
         lambda: api.degrade(frames, "bi_x4"),

@@ -98,7 +98,7 @@ def test_a_tool_is_stopped_with_its_children(tmp_path):
         assert psutil.wait_procs([process], 5)[0] or process.status() == "zombie"
 
 
-def test_what_does_not_fit_is_refused_with_what_was_found(tmp_path):
+def test_mismatched_results_are_refused_with_their_details(tmp_path):
     (clip,) = media.open_source(
         put(tmp_path / "a", [frame[4:44] for frame in TRUTH["a"][:4]])
     ).values()

@@ -322,7 +322,7 @@ def test_the_registry_agrees_with_the_publishers_names() -> None:
 
 
 @pytest.mark.slow
-def test_what_networks_say_of_their_published_parameters() -> None:
+def test_published_weights_are_declared_validly() -> None:
     """Published weights have a valid name, network and training corpus, and the figures of their
     papers.
     """
@@ -390,7 +390,7 @@ def _network(name: str) -> str:
     )
 
 
-def test_what_is_reported_is_what_papers_print() -> None:
+def test_reported_figures_match_the_papers() -> None:
     """The figures of a file are within 0.15 dB and 0.002 of the papers' tables for the same
     protocol.
     """

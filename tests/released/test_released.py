@@ -118,7 +118,7 @@ def accepts(now: list[str], released: list[str]) -> bool:
     return known and new[: len(old)] == old and required <= was_required
 
 
-def test_changes_of_parameters_are_told_apart() -> None:
+def test_a_changed_signature_is_detected() -> None:
     assert accepts(["a=", "b=", "c=", "d=", "*e="], ["a", "b=", "*c="])
     for now in ["a"], ["a", "b"], ["b=", "a"], ["a", "*b="], ["a", "b=", "*c"], ["a", "c=", "b="]:
         assert not accepts(now, ["a", "b="]), now

@@ -207,7 +207,7 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
         lr = replace(lr, region=(top, left, height, width))
         hr = replace(hr, region=(hr_top, hr_left, *covered))
     else:
-        covered = _covered(hr, lr, large.size, small.size, place)
+        covered = _covered_size(hr, lr, large.size, small.size, place)
     if min(time.length, *covered) < 1:
         raise VSRError(
             f"{place / lr.source} has nothing in common with {hr.source}: "
@@ -288,7 +288,7 @@ def _whole_pixels(
     )
 
 
-def _covered(
+def _covered_size(
     hr: SourceClip, lr: SourceClip, large: fit.Size, small: fit.Size, place: Place
 ) -> fit.Size:
     """(height, width) of the part of the HR frames that the LR frames show."""

@@ -56,10 +56,10 @@ def clips(corpus: params.Reds, place: Place, release: Release = RELEASE) -> list
             f"{place} has no folder train/train_sharp or train_sharp: "
             "give the folder that REDS was unpacked to."
         )
-    by_name = _numbered(place, train, 0)
+    by_name = _clips_by_number(place, train, 0)
     validation = _part(place, "val/val_sharp", "val_sharp/val/val_sharp", "val_sharp")
     if validation is not None:
-        renumbered = _numbered(place, validation, TRAIN)
+        renumbered = _clips_by_number(place, validation, TRAIN)
         for name in sorted(by_name.keys() & renumbered.keys()):
             if _first_frame(by_name[name]) != _first_frame(renumbered[name]):
                 raise VSRError(
@@ -85,7 +85,7 @@ def _split(corpus: params.Reds, name: str) -> params.Split:
     return "train" if int(name) < TRAIN else "validation"
 
 
-def _numbered(place: Place, part: str, first: int) -> dict[str, _Clip]:
+def _clips_by_number(place: Place, part: str, first: int) -> dict[str, _Clip]:
     """The clips in the subfolder `part`, keyed by their three-digit number plus `first`."""
     folder = database.opened(place / part)
     return {

@@ -146,7 +146,7 @@ def write_like(
             raise _wrong_count(footage, 0, len(kept))
         frames = itertools.chain([first], iterator)
         size = (first.shape[0], first.shape[1])
-    footage = _interpolated(_subset(footage, kept), time_scale)
+    footage = _retime(_subset(footage, kept), time_scale)
     output_size = size
     (target,) = check_destination(
         dst, {"": footage}, writing, (lambda clip: output_size) if output_size else None
@@ -200,7 +200,7 @@ def _subset(footage: Footage, kept: range) -> Footage:
     return replace(footage, info=subset_info)
 
 
-def _interpolated(footage: Footage, time_scale: int) -> Footage:
+def _retime(footage: Footage, time_scale: int) -> Footage:
     """The clip with its video timing at `time_scale` times the frame rate.
 
     The added frames are evenly spaced between the original ones. A clip that is no video is

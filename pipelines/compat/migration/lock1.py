@@ -103,7 +103,9 @@ def convert(
     old = {renamed(name): entry for name, entry in entries_of(entries).items()}
     others = {name: entry for name, entry in entries.items() if releases.version(entry) != 1}
     return others | {
-        name: _converted(old[name], stages[name]) for name in kept if name in old and name in stages
+        name: _convert_entry(old[name], stages[name])
+        for name in kept
+        if name in old and name in stages
     }
 
 
@@ -122,7 +124,7 @@ def complete(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collec
         entries[name]["deps"] += map(_current_item, new)
 
 
-def _converted(entry: Entry, stage: PipelineStage) -> Entry:
+def _convert_entry(entry: Entry, stage: PipelineStage) -> Entry:
     old_deps = lockfile.by_path(entry, "deps")
     old_outs = lockfile.by_path(entry, "outs")
     deps, values, outs = [], {}, []

@@ -26,7 +26,7 @@ def convert(entries: Entries, root: Path, cache: Cache) -> Entries:
     """
     released = releases.of_version(entries, 2) | of_released_code(entries)
     converted = entries | {
-        name: _converted(name, entry, root, cache) for name, entry in released.items()
+        name: _convert_entry(name, entry, root, cache) for name, entry in released.items()
     }
     # dvc.yaml gets today's commands, also for the stages whose code is still that of the release.
     return converted | {
@@ -67,7 +67,7 @@ def fingerprint(path: str) -> Path | None:
     return fingerprints.PARALLAX if path.rstrip("/") == params2.PARALLAX else None
 
 
-def _converted(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
+def _convert_entry(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
     recorded = lockfile.by_path(entry, "deps")
     code = {*filter(None, map(fingerprint, recorded)), *_added_since(name, entry)}
     edited = {path for path, dep in recorded.items() if _user_edited(dep, root, cache)}

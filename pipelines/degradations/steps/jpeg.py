@@ -110,13 +110,13 @@ def jpeg(clip: Tensor, qualities: Sequence[int]) -> Tensor:
             f"{len(clip)} frames but {len(qualities)} JPEG qualities: give one quality per frame."
         )
     frames = [
-        _compressed(quantise(frame.double()), quality)
+        _compress(quantise(frame.double()), quality)
         for frame, quality in zip(clip, qualities, strict=True)
     ]
     return torch.from_numpy(np.stack(frames)).permute(0, 3, 1, 2).contiguous().to(clip)
 
 
-def _compressed(frame: np.ndarray, quality: int) -> np.ndarray:
+def _compress(frame: np.ndarray, quality: int) -> np.ndarray:
     import numpy as np
     from PIL import Image
 

@@ -112,9 +112,9 @@ class Finding:
         if self.effect is None:
             return f"No result: {self.why}."
         size = [f"{self.parameters:,} parameters"] if self.parameters else []
-        size += [_counted(self.steps, "step"), _counted(self.seeds, "seed")]
+        size += [_count_phrase(self.steps, "step"), _count_phrase(self.seeds, "seed")]
         sentences = [
-            f"{', '.join(size)}; {_counted(self.effect.clips, 'clip')} of "
+            f"{', '.join(size)}; {_count_phrase(self.effect.clips, 'clip')} of "
             f"{' and '.join(self.corpora)} under {self.claim.degradation}"
         ]
         if self.gmacs and self.gmacs[0] != self.gmacs[1]:
@@ -144,17 +144,17 @@ class Finding:
         return (
             self.title,
             f"{metric.title} {metric.arrow}",
-            self._written(self.published),
-            self._written(effect.mean if effect else None),
-            "–" if low is None else f"{self._written(low)} to {self._written(high)}",
+            self._format_value(self.published),
+            self._format_value(effect.mean if effect else None),
+            "–" if low is None else f"{self._format_value(low)} to {self._format_value(high)}",
             self.verdict,
         )
 
-    def _written(self, value: float | None) -> str:
+    def _format_value(self, value: float | None) -> str:
         return "–" if value is None else self.metric.write_difference(value)
 
 
-def _counted(number: int, noun: str) -> str:
+def _count_phrase(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'s' * (number != 1)}"
 
 
@@ -293,7 +293,7 @@ def count(found: Sequence[Finding]) -> str:
     verdicts = CONFIRMED, NEGLIGIBLE, NOT_SIGNIFICANT, CONTRADICTED
     names = {verdict: verdict for verdict in verdicts} | {NO_RESULT: "without a result"}
     parts = [f"{counts[verdict]} {name}" for verdict, name in names.items() if counts[verdict]]
-    return f"{_counted(len(found), 'claim')}: {', '.join(parts)}." if found else ""
+    return f"{_count_phrase(len(found), 'claim')}: {', '.join(parts)}." if found else ""
 
 
 def record(finding: Finding) -> dict[str, str | float | None]:

@@ -312,7 +312,7 @@ def terminal(compared: Comparison) -> Table:
             for metric, value in zip(compared.metrics, row.values, strict=False)
         ]
         table.add_row(*cells, _costs(row.cell), end_section=True)
-    notes += _repeated(compared)
+    notes += _seed_lines(compared)
     counts = sorted(
         {
             value.difference.clips
@@ -348,13 +348,15 @@ def _text(metric: tables.Heading, value: Value, notes: list[str]) -> Text:
     text = Text(metric.write(value.value))
     if (change := value.difference) is None:
         return text
-    text.append(f"\n{_signed(metric, change.mean)}")
+    text.append(f"\n{_format_signed(metric, change.mean)}")
     if change.low is not None and change.high is not None:
-        text.append(f"\n[{_signed(metric, change.low)}, {_signed(metric, change.high)}]")
+        text.append(
+            f"\n[{_format_signed(metric, change.low)}, {_format_signed(metric, change.high)}]"
+        )
     return text.append(f"\n{change.verdict_text}", style=_STYLES[change.verdict])
 
 
-def _signed(metric: tables.Heading, value: float) -> str:
+def _format_signed(metric: tables.Heading, value: float) -> str:
     """Format a value with its sign and one decimal more than the metric usually shows."""
     return f"{value:+.{metric.decimals + 1}f}"
 
@@ -366,7 +368,7 @@ def _costs(cell: Cell | None) -> Text:
     return Text("\n".join(lines) or "–")
 
 
-def _repeated(compared: Comparison) -> list[str]:
+def _seed_lines(compared: Comparison) -> list[str]:
     """Return a line with the mean and deviation over seeds for each group of repeated experiments.
 
     A line is named after the first compared method of its group.

@@ -221,7 +221,7 @@ def _content(
             "covered": pictures.COVERED,
         },
         "costly": costly,
-        "leading": _leading(rankings, costly),
+        "leading": _pop_leading_chart(rankings, costly),
         "perceived": _perception_charts(tested, styles),
         "robust": _robustness_charts(params, cells, styles),
         "shown": [
@@ -361,7 +361,9 @@ def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[
     )
 
 
-def _leading(rankings: Sequence[answer.Answer], costly: list[list[Chart]]) -> Chart | None:
+def _pop_leading_chart(
+    rankings: Sequence[answer.Answer], costly: list[list[Chart]]
+) -> Chart | None:
     """Remove and return the chart for the top of the page from `costly`; None if there is none.
 
     It plots quality against the first cost, on the test pair of the first ranking.

@@ -226,7 +226,7 @@ def _viewer(
             for label, picture, psnr in frames
         ),
         tuple(_profiles(samples)),
-        tuple(_invented(samples, rows, columns)),
+        tuple(_hallucination_maps(samples, rows, columns)),
         tuple(videos),
         tuple(without),
     )
@@ -244,7 +244,9 @@ def _profiles(samples: Mapping[Path, Cell]) -> Iterator[Tile]:
         yield Tile("ground truth", _lossless(read(profiled[0][0] / "profile_truth.png")))
 
 
-def _invented(samples: Mapping[Path, Cell], rows: slice, columns: slice) -> Iterator[Tile]:
+def _hallucination_maps(
+    samples: Mapping[Path, Cell], rows: slice, columns: slice
+) -> Iterator[Tile]:
     """Yield each method's hallucination map: its middle frame in grey with a red overlay.
 
     Red marks where the restored frame, degraded again, differs from the LR frame.

@@ -119,7 +119,7 @@ def _measure_plain(
     network.allows_shortcuts = False
     whole_pass = pass_length(network, clip, passes)
     adapted_frames = network.output_frames(len(clip.frames))
-    clip = _shortened(network, clip, passes, device)
+    clip = _shorten_clip(network, clip, passes, device)
     window = pass_length(network, clip, passes)
     calls = prepare(network, clip, passes, device)
     memory.reset()
@@ -211,7 +211,7 @@ def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale
     return timing.model_copy(update=longer | {"throughput": throughput, "prior_seconds": seconds})
 
 
-def _shortened(network: Network, clip: Footage, passes: Passes, device: str) -> Footage:
+def _shorten_clip(network: Network, clip: Footage, passes: Passes, device: str) -> Footage:
     """Cut the clip to as many frames as the network restores in `SECONDS`.
 
     The speed is estimated on the shortest clip that the network accepts.

@@ -184,21 +184,21 @@ class LineDisplay:
     def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
         result = f": {_shorten(stage, result)}" if result else ""
         outcome = "done" if succeeded else "failed"
-        count = f"{self._ended} of {self._count}"
+        count = f"{self._ended_count} of {self._count}"
         self._print(f"[{stage}] {outcome} in {format_clock(seconds)} ({count}){result}")
 
     def _print(self, line: str) -> None:
         print(line, file=self._out, flush=True)
 
     @property
-    def _ended(self) -> int:
+    def _ended_count(self) -> int:
         """The number of stages that have ended, including failed ones."""
         return self._count - len(self._waiting) - len(self._running)
 
     def _summary(self) -> str:
         failed = f", {self._failed} failed" if self._failed else ""
         waiting = f"{len(self._waiting)} waiting"
-        return f"{self._ended} of {self._count} done{failed}, {waiting}{self._time_left()}"
+        return f"{self._ended_count} of {self._count} done{failed}, {waiting}{self._time_left()}"
 
     def _time_left(self) -> str:
         """The summary's suffix, such as `, about 5 min left`; empty without a useful estimate."""

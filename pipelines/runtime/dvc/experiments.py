@@ -163,7 +163,7 @@ def _link_inside(root: Path, paths: list[Path]) -> None:
         top = Path(repo.scm.root_dir)
     for path in paths:
         first = next((part for part in reversed(path.parents) if not (root / part).exists()), path)
-        for link in _missing(root / first, original(root) / first):
+        for link in _missing_paths(root / first, original(root) / first):
             if any(link.is_relative_to(out) or out.is_relative_to(link) for out in outs):
                 continue
             link.symlink_to(original(root) / link.relative_to(root))
@@ -176,10 +176,10 @@ def _link_inside(root: Path, paths: list[Path]) -> None:
                 )
 
 
-def _missing(copy: Path, source: Path) -> Iterator[Path]:
+def _missing_paths(copy: Path, source: Path) -> Iterator[Path]:
     """Yield the topmost paths under `copy` that are missing there but exist under `source`."""
     if not os.path.lexists(copy):
         yield copy
     elif copy.is_dir() and source.is_dir() and not copy.is_symlink():
         for child in sorted(source.iterdir()):
-            yield from _missing(copy / child.name, child)
+            yield from _missing_paths(copy / child.name, child)

@@ -131,7 +131,7 @@ def earlier_scores(
         if all(
             key.startswith(fingerprints.METRIC) for key in edited
         ) and history.cache.fetch_output(_output(entry)):
-            with _linked(history, _output(entry)) as folder:
+            with _link_output(history, _output(entry)) as folder:
                 yield folder, same, {key.removeprefix(fingerprints.METRIC) for key in edited}
 
 
@@ -139,7 +139,7 @@ def locate(stage: Stage, history: History, output: str, clips: Collection[str]) 
     """Find clips of a store in the cache, except in damaged shards, and note their device."""
     if not (wanted := set(clips)):
         return {}
-    with _linked(history, output) as links:
+    with _link_output(history, output) as links:
         store = Store(links)
     rows = [clip for clip in store.clips.values() if clip.name in wanted]
     md5s = history.files(output)
@@ -155,7 +155,7 @@ def locate(stage: Stage, history: History, output: str, clips: Collection[str]) 
 
 
 @contextmanager
-def _linked(history: History, output: str) -> Iterator[Path]:
+def _link_output(history: History, output: str) -> Iterator[Path]:
     """Yield a temporary folder with links to the files of an output in the cache."""
     with tempfile.TemporaryDirectory() as links:
         for name, md5 in history.files(output).items():

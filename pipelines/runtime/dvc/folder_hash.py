@@ -47,19 +47,19 @@ def folder_hash(folder: Path, memory: Path, label: str) -> str:
     Raises:
         VSRError: a file or folder cannot be read.
     """
-    say = _reporter(label)
+    progress = _reporter(label)
     try:
         files: list[File] = []
         for batch in _walk(str(folder), "", {*map(str, folder.resolve().parents)}):
             files += batch
-            say(f"found {len(files):,} files")
+            progress(f"found {len(files):,} files")
         files.sort()
         listing = _md5(os.fsencode("\0".join(f"{path}\0{stamp}" for path, stamp, _ in files)))
-        with closing(_opened(memory)) as known:
+        with closing(_open_database(memory)) as known:
             query = "SELECT md5 FROM files WHERE path = ? AND stamp = ?"
             if row := known.execute(query, (_ALL, listing.hexdigest())).fetchone():
                 return str(row[0])
-            hashes = _hashes(str(folder), files, known, say)
+            hashes = _hashes(str(folder), files, known, progress)
             entries = [{"md5": hashes[path], "relpath": path} for path, _, _ in files]
             checksum = f"{_md5(json.dumps(entries).encode()).hexdigest()}.dir"
             _remember(known, [(_ALL, listing.hexdigest(), checksum)])
@@ -92,7 +92,7 @@ def _walk(folder: str, prefix: str, above: set[str]) -> Iterator[list[File]]:
 
 
 def _hashes(
-    folder: str, files: list[File], known: sqlite3.Connection, say: Callable[[str], None]
+    folder: str, files: list[File], known: sqlite3.Connection, progress: Callable[[str], None]
 ) -> dict[str, str]:
     """The MD5 of each file by path. Only those whose stamp is not `known` are read."""
     stamps = {path: stamp for path, stamp, _ in files}
@@ -114,7 +114,7 @@ def _hashes(
         for batch in threads.map(read, range(0, len(new), step)):
             hashes |= batch
             _remember(known, [(os.fsencode(path), stamps[path], batch[path]) for path in batch])
-            say(f"hashed {len(hashes):,} of {len(files):,} files")
+            progress(f"hashed {len(hashes):,} of {len(files):,} files")
     return hashes
 
 
@@ -126,7 +126,7 @@ def _of_file(path: str) -> str:
     return digest.hexdigest()
 
 
-def _opened(memory: Path) -> sqlite3.Connection:
+def _open_database(memory: Path) -> sqlite3.Connection:
     memory.parent.mkdir(parents=True, exist_ok=True)
     known = sqlite3.connect(memory, timeout=600)
     try:
@@ -149,10 +149,10 @@ def _reporter(label: str) -> Callable[[str], None]:
     began = time.monotonic()
     due = began + 1
 
-    def say(text: str) -> None:
+    def progress(text: str) -> None:
         nonlocal due
         if (now := time.monotonic()) >= due:
             log.info(f"{label}: {text}")
             due = now + max(_PROGRESS_SECONDS, (now - began) / 20)
 
-    return say
+    return progress

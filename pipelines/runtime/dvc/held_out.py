@@ -34,7 +34,7 @@ def keep_splits(
         VSRError: the record is damaged, or the remote fails.
     """
     file = root / "splits" / f"{name}.json"
-    held = _recorded(file, corpus) | _ingested(
+    held = _recorded_splits(file, corpus) | _ingested_splits(
         root, name, corpus, pull=record and not file.is_file()
     )
     splits: dict[str, Split] = {
@@ -61,7 +61,7 @@ def keep_splits(
     return splits
 
 
-def _recorded(file: Path, corpus: Footage) -> dict[str, Split]:
+def _recorded_splits(file: Path, corpus: Footage) -> dict[str, Split]:
     try:
         record = json.loads(file.read_bytes())
         if not set(record["clips"].values()) <= set(get_args(Split)):
@@ -75,7 +75,7 @@ def _recorded(file: Path, corpus: Footage) -> dict[str, Split]:
         ) from error
 
 
-def _ingested(root: Path, name: str, corpus: Footage, pull: bool) -> dict[str, Split]:
+def _ingested_splits(root: Path, name: str, corpus: Footage, pull: bool) -> dict[str, Split]:
     """The clips that the same `hold_out` chose in the store of dvc.lock, with their splits."""
     entry = lockfile.read(root).get(f"ingest@{name}", {})
     for _, _, old in lockfile.values(entry):

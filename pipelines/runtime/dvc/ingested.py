@@ -57,7 +57,7 @@ def reuse(
     history = History(stage.root, pull=False)
     reused: dict[str, dict[str, Span]] = {name: {} for name in stores}
     for entry in finished.candidates(stage, history) if keys else ():
-        noted = _noted(stage.root, entry, main)
+        noted = _noted_keys(stage.root, entry, main)
         same = {clip for clip, key in keys.items() if key and key == noted.get(clip)} - {
             *reused[main]
         }
@@ -88,7 +88,7 @@ def confirm(stage: Stage) -> None:
 def changed_training_clips(root: Path, name: str, corpus: params.Corpus) -> list[str] | None:
     """The clips outside the test split that differ from those of dvc.lock; None if unknown."""
     entry = lockfile.read(root).get(f"ingest@{name}", {})
-    noted = _noted(root, entry, "hr")
+    noted = _noted_keys(root, entry, "hr")
     if not noted or not all(noted.values()) or isinstance(corpus, params.Pairs):
         return None
     rows = History(root, pull=False).rows(lockfile.hashes(entry, "outs")[f"data/hr/{name}"])
@@ -111,7 +111,7 @@ def _role(output: str) -> str:
     return output.split("/")[1]
 
 
-def _noted(root: Path, entry: lockfile.Entry, store: str) -> dict[str, str | None]:
+def _noted_keys(root: Path, entry: lockfile.Entry, store: str) -> dict[str, str | None]:
     file = _file(root, entry.get("params", {}), lockfile.hashes(entry, "deps"), store)
     with suppress(OSError, ValueError, TypeError):
         return dict(json.loads(file.read_bytes()))

@@ -64,10 +64,10 @@ def report(name: str | None, line: str) -> None:
 
 def expected_md5(root: Path, path: Path) -> str:
     """The MD5 that a file had when DVC hashed it; for any other file, that of its bytes."""
-    return _remembered(root, path) or md5_of(path)
+    return _remembered_md5(root, path) or md5_of(path)
 
 
-def _remembered(root: Path, path: Path) -> str | None:
+def _remembered_md5(root: Path, path: Path) -> str | None:
     if not (root / ".dvc" / "cache").exists() and not (root / lockfile.LOCK).exists():
         return None
     repo = repository(root)
@@ -83,7 +83,7 @@ def check_inputs(root: Path, inputs: Iterable[str]) -> None:
     """
     for path in (root / name for name in inputs if name.startswith(("data/", "results"))):
         for file in files_below(path) if path.is_dir() else [path]:
-            md5 = None if file.suffix == ".arrow" else _remembered(root, file)
+            md5 = None if file.suffix == ".arrow" else _remembered_md5(root, file)
             if md5 and not has_md5(file, md5) and not repair(root, file):
                 raise VSRError(f"{file} is damaged: {checks.REMEDY}")
 
@@ -104,7 +104,7 @@ def repair(root: Path, path: Path, session: str | None = None) -> bool:
         for _, output, md5 in _outputs(root)
         if path.is_relative_to(output)
     )
-    if not (md5 := (path.is_file() and _remembered(root, path)) or next(recorded, None)):
+    if not (md5 := (path.is_file() and _remembered_md5(root, path)) or next(recorded, None)):
         return False
     if has_md5(path, md5):  # another worker was faster
         return True
@@ -150,11 +150,13 @@ def verify(root: Path) -> tuple[int, dict[Path, str]]:
         for file in ([path] if path.is_file() else files_below(path))
     }
     removed = {
-        objects[file] for file in _counted("cache", objects) if not stored.check(objects[file])
+        objects[file]
+        for file in _with_progress("cache", objects)
+        if not stored.check(objects[file])
     }
     lost = {}
-    for file in _counted("outputs", outputs):
-        if not (md5 := _remembered(root, file)):
+    for file in _with_progress("outputs", outputs):
+        if not (md5 := _remembered_md5(root, file)):
             continue
         if not has_md5(file, md5) and not repair(root, file):
             lost[file.relative_to(root)] = outputs[file]
@@ -164,7 +166,7 @@ def verify(root: Path) -> tuple[int, dict[Path, str]]:
     return len(objects) + len(outputs), lost
 
 
-def _counted(label: str, files: Iterable[Path]) -> Iterator[Path]:
+def _with_progress(label: str, files: Iterable[Path]) -> Iterator[Path]:
     """Yield files, and show how many of their bytes are done."""
     from tqdm import tqdm
 

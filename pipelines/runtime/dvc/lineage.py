@@ -33,7 +33,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.shortcuts.dvc_read_cache import cached_params, defined_stage
+from pipelines.runtime.shortcuts.dvc_stage import defined_stage
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -106,13 +106,12 @@ def _edited_code(identity: Stage) -> list[str]:
     )
 
 
-@cached_params()
 def _as_dvc_sees_it(name: str, root: Path, *unwritten: str) -> Stage:
     from dvc.exceptions import DvcException
     from dvc.stage.exceptions import StageNotFound
 
     try:
-        dvc_stage = _defined(
+        dvc_stage = _load_stage(
             name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml"))
         )
         params, hashes, key = _identity(name, dvc_stage, *unwritten)
@@ -136,7 +135,6 @@ def _as_dvc_sees_it(name: str, root: Path, *unwritten: str) -> Stage:
     return Stage(name, root, key, params, hashes, outs, home / ".vsr" / "work" / key)
 
 
-@cached_params()
 def run_keys(root: Path) -> tuple[set[str], set[str]]:
     """Return the current run keys of all stages, and the names of the stages that have none.
 
@@ -246,7 +244,7 @@ def stage_of(work: Path) -> str | None:
 
 
 @functools.lru_cache(maxsize=1)
-def _defined(name: str, root: Path, files: bytes) -> PipelineStage:
+def _load_stage(name: str, root: Path, files: bytes) -> PipelineStage:
     """DVC's stage of that name, cached by the contents of dvc.yaml and params.yaml (`files`)."""
     return defined_stage(name, root)
 

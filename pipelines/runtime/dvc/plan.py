@@ -73,16 +73,16 @@ class Times:
             if stage in self.reused:
                 return 0.0
             if stage in self._seconds:
-                return self._scaled(stage, stage)
+                return self._scaled_seconds(stage, stage)
             if stage in self._work:
                 return statistics.median(
-                    self._scaled(earlier, stage) for earlier in kinds[kind(stage)]
+                    self._scaled_seconds(earlier, stage) for earlier in kinds[kind(stage)]
                 )
             return medians[kind(stage)]
 
         return {stage: estimate(stage) for stage in stages if kind(stage) in kinds}
 
-    def _scaled(self, earlier: str, stage: str) -> float:
+    def _scaled_seconds(self, earlier: str, stage: str) -> float:
         """The recorded seconds of `earlier`, scaled to the work of `stage` if that is known."""
         known = stage in self._work and self._past_work.get(earlier)
         overhead = min(self._overhead.get(earlier, 0.0), self._seconds[earlier])

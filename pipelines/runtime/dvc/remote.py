@@ -28,7 +28,6 @@ from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_graph import REFRESHED, StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.ray.periodic import repeating
-from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -68,7 +67,7 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
     left = {name for name in stages if StageName(name).group not in REFRESHED}
     order = [name for name in TopologicalSorter(graph).static_order() if name in left]
     # The run cache looks for dvc.yaml in the working directory.
-    with _pulling, chdir(root), _opened(root) as repo, repo.lock, cached_params():
+    with _pulling, chdir(root), _open_repo(root) as repo, repo.lock:
         if first:
             with suppress(RunCacheNotSupported):  # as for a remote on HTTP; dvc.lock still serves
                 retry(partial(_pull_run_cache, repo))
@@ -172,7 +171,7 @@ def require_verification(root: Path) -> None:
 
     with suppress(ConfigError):  # DVC reports it
         config = Config(str(root / ".dvc"))
-        for name in _unverified(config):
+        for name in _unverified_remotes(config):
             shared = name in config.read("repo")["remote"]
             with config.edit("repo" if shared else "local") as edited:
                 edited["remote"].setdefault(name, {})["verify"] = "true"
@@ -184,7 +183,7 @@ def require_verification(root: Path) -> None:
                 )
 
 
-def _unverified(config: Any) -> list[str]:
+def _unverified_remotes(config: Any) -> list[str]:
     """The remotes of a DVC configuration that could state `verify`, and do not."""
     return [
         name
@@ -201,7 +200,7 @@ def check_push(root: Path, words: Sequence[str]) -> None:
     """
     from dvc.cli.parser import get_main_parser
 
-    with _opened(root) as repo:
+    with _open_repo(root) as repo:
         given, _ = get_main_parser().parse_known_args(["push", *words])
         options = ("all_branches", "all_tags", "all_commits", "with_deps", "recursive", "remote")
         with chdir(Path.cwd() if Path.cwd().is_relative_to(root) else root):  # as under `--cd`
@@ -235,7 +234,7 @@ def pull_results(root: Path) -> list[str]:
         finished = lockfile.read(root).keys() & graph.needs.keys()
     stages = sorted(name for name in finished if kind(name) in WITHOUT_FRAMES)
     if stages:
-        with chdir(root), _opened(root) as repo:
+        with chdir(root), _open_repo(root) as repo:
             retry(partial(repo.pull, stages, force=True))
     return stages
 
@@ -255,7 +254,7 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
         (root / file).unlink(missing_ok=True)
         if not (same and md5):
             return False
-        with _opened(root) as repo:
+        with _open_repo(root) as repo:
             cache = Cache(repo)
             if cache.fetch([str(md5)]):
                 sources.write(root, corpus, cache.path(str(md5)).read_bytes())
@@ -292,7 +291,7 @@ class _Uploads:
         self.waiting: list[str] = []
         self.error: VSRError | None = None
         self._root = root
-        with _opened(root) as repo:
+        with _open_repo(root) as repo:
             repo.cloud.get_remote()  # fails before any work if there is none
             self._runs = Path(repo.stage_cache.cache_dir)
         self._outputs: dict[Path, dict[str, str]] = {}
@@ -300,7 +299,7 @@ class _Uploads:
     def attempt(self) -> None:
         try:
             while self.waiting:
-                with _opened(self._root) as repo:
+                with _open_repo(self._root) as repo:
                     self._upload(repo, self.waiting[0])
                 print(f"[{self.waiting.pop(0)}] uploaded", flush=True)
         except VSRError as error:
@@ -342,12 +341,14 @@ def _recorded_outputs(file: Path) -> dict[str, str]:
 
 
 @contextmanager
-def _opened(root: Path) -> Iterator[Repo]:
+def _open_repo(root: Path) -> Iterator[Repo]:
     from dvc.config import Config
     from dvc.repo import Repo
 
     try:
-        remotes = {name: {"verify": True} for name in _unverified(Config(str(root / ".dvc")))}
+        remotes = {
+            name: {"verify": True} for name in _unverified_remotes(Config(str(root / ".dvc")))
+        }
         with Repo(str(root), config={"remote": remotes}, _wait_for_lock=True) as repo:
             yield repo
     except VSRError:

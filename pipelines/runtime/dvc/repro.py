@@ -136,7 +136,7 @@ def repro(
         loaded = _refresh(root, targets)
         if not dry:
             report_state.refresh(root, pulled_too=loaded is not None)
-        graph, todo, reported, has_remote, missing = _selected(
+        graph, todo, reported, has_remote, missing = _select_stages(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
         # Otherwise it is unknown which stages will run, and so need their weights.
@@ -302,7 +302,7 @@ class _Selection(NamedTuple):
     missing: dict[str, str]
 
 
-def _selected(
+def _select_stages(
     root: Path,
     loaded: params.Params | None,
     targets: Iterable[str],
@@ -333,17 +333,21 @@ def _selected(
         )
         if not pull:
             return _Selection(
-                graph, todo, reported, stages.has_remote, _missing(stages, todo, skip_missing)
+                graph,
+                todo,
+                reported,
+                stages.has_remote,
+                _missing_footage(stages, todo, skip_missing),
             )
     # Results from the remote need neither footage nor weights. `readiness` checks the others.
     if dry or not remote.usable():
         return _Selection(graph, todo - {CHECK}, reported, True, {})
     todo -= {CHECK, *remote.pull(root, graph, todo - {CHECK}, first=True)}
     with closing(StageGraph(root)) as stages:
-        return _Selection(graph, todo, reported, True, _missing(stages, todo, skip_missing))
+        return _Selection(graph, todo, reported, True, _missing_footage(stages, todo, skip_missing))
 
 
-def _missing(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:
+def _missing_footage(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:
     """The reason for each stage whose footage is missing; without `skip`, that is a `VSRError`."""
     if not skip:
         stages.check_inputs(todo)

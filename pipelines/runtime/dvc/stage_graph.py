@@ -14,7 +14,6 @@ from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, sources
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -58,10 +57,9 @@ class StageGraph:
         stages = {name: self._stages[name] for name in names}
         with self._translate_errors(), self._repo.lock:
             _remove_damaged_locks(self._repo)
-            with cached_params():
-                reasons = {
-                    name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
-                }
+            reasons = {
+                name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
+            }
         return {
             name
             for name, changes in reasons.items()
@@ -76,7 +74,7 @@ class StageGraph:
             VSRError: some are missing; the message has one line for each.
         """
         messages: dict[str, str] = {}
-        for name, path in self._missing(names):
+        for name, path in self._find_missing(names):
             messages.setdefault(
                 path, f"{name} needs {path}, which does not exist: {how_to_get(path)}."
             )
@@ -87,10 +85,10 @@ class StageGraph:
         """Map each stage that lacks an input, such as footage, to a message on how to get it."""
         return {
             name: f"{path} does not exist: {how_to_get(path)}"
-            for name, path in self._missing(names)
+            for name, path in self._find_missing(names)
         }
 
-    def _missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
+    def _find_missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
         outputs = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
         output_parents = {folder for path in outputs for folder in path.parents}
         for name in sorted(names, key=lambda name: (StageName(name).group != "ingest", name)):

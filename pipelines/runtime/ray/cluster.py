@@ -78,7 +78,7 @@ def connect() -> Iterator[None]:
             }
         )
         try:
-            with _watched() if local else nullcontext():
+            with _watch_services() if local else nullcontext():
                 yield
         except RayError as error:
             reason = str(error).strip().partition("\n")[0]
@@ -105,7 +105,7 @@ def _code() -> dict[str, object]:
 
 
 @contextmanager
-def _watched() -> Iterator[None]:
+def _watch_services() -> Iterator[None]:
     """Interrupt the block if a service of the local cluster dies.
 
     Ray itself waits forever for a dead `raylet`, and exits without a message if `gcs_server` dies.

@@ -41,7 +41,7 @@ def signed_address(path: Path, root: Path) -> str | None:
         return None
     repo, objects = remote
     _, digest = repo.state.get(str(path), repo.fs)
-    return None if digest is None else _signed(objects, digest.value)
+    return None if digest is None else _sign(objects, digest.value)
 
 
 def trial_address(root: Path) -> str | None:
@@ -50,7 +50,7 @@ def trial_address(root: Path) -> str | None:
     Returns None if the remote cannot sign URLs, or there is none.
     """
     remote = _remote(root)
-    return None if remote is None else _signed(remote[1], "0" * 32)
+    return None if remote is None else _sign(remote[1], "0" * 32)
 
 
 def fault(address: str) -> str | None:
@@ -62,7 +62,7 @@ def fault(address: str) -> str | None:
     return None
 
 
-def _signed(objects: Any, digest: str) -> str | None:
+def _sign(objects: Any, digest: str) -> str | None:
     from botocore.exceptions import BotoCoreError
 
     try:

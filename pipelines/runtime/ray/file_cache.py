@@ -115,7 +115,7 @@ class Cache:
             VSRError: the files do not fit, or one changes while it is fetched.
         """
         entry = self.folder / remote.key
-        with _locked(self.folder / f"{remote.key[:2]}.lock"):
+        with _lock_file(self.folder / f"{remote.key[:2]}.lock"):
             while not _hold(entry):
                 self._make_room(remote)
                 self._fetch(remote, entry, fetch)
@@ -212,7 +212,7 @@ def _discard(entry: Path) -> None:
 
 
 @contextmanager
-def _locked(path: Path) -> Iterator[None]:
+def _lock_file(path: Path) -> Iterator[None]:
     """Hold an exclusive lock on a file, against the other processes of this node."""
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

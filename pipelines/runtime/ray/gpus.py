@@ -38,11 +38,7 @@ def present() -> int:
     )
 
 
-def _report(line: str) -> None:
-    log.warning(line)
-
-
-def available(count: int = 1, say: Callable[[str], None] = _report) -> bool:
+def available(count: int = 1) -> bool:
     """Whether networks run on GPUs. If `VSR_GPUS` requests any, first waits for `count` of them.
 
     Raises like `wanted` and `wait_for`.
@@ -50,14 +46,14 @@ def available(count: int = 1, say: Callable[[str], None] = _report) -> bool:
     if wanted() is None:
         return present() > 0
     if wanted():
-        wait_for(count, say)
+        wait_for(count)
     return bool(wanted())
 
 
-def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
+def wait_for(count: int) -> None:
     """Ask the autoscaler for `count` GPUs, and wait up to `VSR_GPU_WAIT` seconds for them.
 
-    If the cluster has fewer by then, `say` reports that and the call returns.
+    If the cluster has fewer by then, a warning says so and the call returns.
 
     Raises:
         VSRError: the cluster has no GPU, or `VSR_GPU_WAIT` is not a whole number.
@@ -68,20 +64,20 @@ def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
         if not present():
             raise _none_here()
     else:
-        _wait(count, settings.GPU_WAIT.get(), say)
+        _wait(count, settings.GPU_WAIT.get())
     if (joined := present()) < count:
-        say(
+        log.warning(
             f"the cluster has {joined} of the {count} GPUs that are wanted: continuing with "
             f"{joined}"
         )
 
 
-def _wait(count: int, seconds: int, say: Callable[[str], None]) -> None:
+def _wait(count: int, seconds: int) -> None:
     began, reminder = time.monotonic(), 0.0
     with reserve_gpus(count):
         while (joined := present()) < count and (waited := time.monotonic() - began) < seconds:
             if waited >= reminder:
-                say(
+                log.warning(
                     f"waiting for nodes with GPUs: the cluster has {joined} of {count}, "
                     f"{seconds - waited:.0f} s left"
                 )

@@ -25,7 +25,8 @@ from typing import IO, TypeVar
 
 from pipelines.restoring.restore import TooLarge
 from pipelines.runtime.ray.cluster import connect, gpu_share
-from pipelines.runtime.ray.pool import Idle, Pool, pool_size
+from pipelines.runtime.ray.pool import Idle, Pool
+from pipelines.runtime.ray.sizing import pool_size
 from pipelines.runtime.workers import SizedTask
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
@@ -129,12 +130,12 @@ class Workers:
                 takes = False
                 try:
                     if has_tasks and has_room:
-                        task = task or _sized(next(tasks))
+                        task = task or _with_size(next(tasks))
                         waits = task.continues and str(begun - 1) in jobs
                         if takes := not waits and self._fits(task.nbytes, spool):
                             state = spool.states.pop(str(begun - 1), None)
                             spool.reserve(str(begun), task.nbytes)
-                            jobs[str(begun)] = partial(_pickled, task, state)
+                            jobs[str(begun)] = partial(_run_and_pickle, task, state)
                             pool.waiting.append(str(begun))
                             begun += 1
                             task = None
@@ -182,7 +183,7 @@ class Workers:
         return True
 
 
-def _sized(task: Task[Result]) -> SizedTask[Result]:
+def _with_size(task: Task[Result]) -> SizedTask[Result]:
     return task if isinstance(task, SizedTask) else SizedTask(task)
 
 
@@ -193,7 +194,7 @@ class _State:
     pickled: bytes
 
 
-def _pickled(task: SizedTask[Result], state: _State | None) -> Iterator[bytes | _State]:
+def _run_and_pickle(task: SizedTask[Result], state: _State | None) -> Iterator[bytes | _State]:
     """Run a task; yield its pickled results in at least one chunk, then its state, if any."""
     results = task(pickle.loads(state.pickled)) if state and task.continues else task()
     chunk: list[bytes] = []

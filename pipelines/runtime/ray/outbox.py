@@ -56,11 +56,11 @@ class Outbox:
         Raises:
             VSRError: the tracker still does not answer.
         """
-        stored = len(self._stored())
+        stored = len(self._stored_files())
         try:
             self._send_stored()
         except VSRError as error:
-            left = len(self._stored())
+            left = len(self._stored_files())
             raise VSRError(
                 f"{left} metrics and images are stored in {self.folder}, as they cannot be sent: "
                 f"{error}"
@@ -84,16 +84,16 @@ class Outbox:
             self._store(kind, arguments)
 
     def _send_stored(self) -> None:
-        for path in self._stored():
+        for path in self._stored_files():
             kind, *arguments = pickle.loads(path.read_bytes())
             getattr(self.tracker, kind)(*arguments)
             path.unlink()
 
     def _store(self, kind: Kind, arguments: tuple[object, ...]) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
-        stored = self._stored()
+        stored = self._stored_files()
         number = int(stored[-1].stem) + 1 if stored else 0
         write(self.folder / f"{number:08}.pkl", pickle.dumps((kind, *arguments)))
 
-    def _stored(self) -> list[Path]:
+    def _stored_files(self) -> list[Path]:
         return sorted(self.folder.glob("*.pkl"))

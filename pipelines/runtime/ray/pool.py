@@ -12,31 +12,28 @@ from __future__ import annotations
 
 import itertools
 import logging
-import os
 import re
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Generic, cast
 
 import ray
 from ray import ObjectRef, ObjectRefGenerator
 from ray.actor import ActorHandle, ActorMethod
-from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskError
+from ray.exceptions import OutOfMemoryError, RayError, RayTaskError
 
 from pipelines.runtime.ray.driver import Driver
-from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here, wanted
+from pipelines.runtime.ray.pool_actor import COUNT_SECONDS, Actor, Direct, count_file
+from pipelines.runtime.ray.sizing import cores_per_worker, pool_size
+from pipelines.runtime.ray.task_errors import cause_of, raised_by_worker, summarise, worker_message
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.trial import ledger
-from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
-from pipelines.support import numerics
-from pipelines.support.atomic import write
-from pipelines.support.cpu import importing_torch, prepare_process
+from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress, listening
+from pipelines.support.progress import Progress
 
 log = logging.getLogger(__name__)
 
@@ -65,129 +62,18 @@ An actor started in a gap between their pools would only cost its startup time. 
 the stage's first clip, so its later pools do not wait again.
 """
 
-_COUNT_SECONDS = 1.0
-"""The interval at which actors write their clip's frame count, and the driver reads it."""
 
+_MAX_CLIPS = 64
+"""The most clips that share a call, and how many must wait for each actor before any do.
 
-_CALL_SECONDS, _MAX_CLIPS = 0.25, 64
-"""Quick clips share a call of about this duration, since a call costs as much as a tiny clip.
-
-They do so only while at least `_MAX_CLIPS` wait for each actor, so that all actors end together.
+That makes all actors end together.
 """
-
-
-@dataclass(frozen=True)
-class Direct(Generic[Job, Result]):
-    """Lets workers with access to the driver's disk write clips there instead of streaming them.
-
-    Such a worker returns one small result per clip.
-
-    Args:
-        folder: the absolute path of a new folder on the driver that no other run uses. A worker has
-            access if it finds the folder, owns it and may write to it. The pool also keeps
-            `*.count` files there; see `_Count`.
-        factory: builds the function that replaces the pool's worker and takes a clip's name and
-            job; must be picklable.
-    """
-
-    folder: Path
-    factory: Callable[[], Callable[[str, Job], Result]]
-
-    def reached(self) -> bool:
-        """Whether this process owns the folder and may write to it.
-
-        Ownership matters because the driver could not move another user's files.
-        """
-        return os.access(self.folder, os.W_OK) and self.folder.stat().st_uid == os.geteuid()
-
-
-class _Count:
-    """A progress listener that writes a clip's frame count to a file on the driver's node.
-
-    A file is needed because a worker cannot yield progress from inside a network.
-    """
-
-    def __init__(self, path: Path, driver: Driver) -> None:
-        self._path, self._driver = path, driver
-        self._frames = 0
-        self._noted = time.monotonic()
-
-    def __call__(self, frames: int) -> None:
-        self._frames = max(self._frames, frames)
-        if time.monotonic() - self._noted >= _COUNT_SECONDS:
-            # A full disk or a lost driver is reported when the clip's results are written.
-            with suppress(OSError, VSRError):
-                self._driver.call(write, self._path, str(self._frames).encode(), durable=False)
-            self._noted = time.monotonic()
-
-
-class _Actor(Generic[Job, Result]):
-    """A Ray actor that runs one worker.
-
-    The worker is built with the first clip, so an error in building it is reported like any other.
-    """
-
-    def __init__(
-        self,
-        factory: Callable[[], Worker[Job, Result]],
-        direct: Direct[Job, Result] | None,
-        driver: Driver,
-        cores: int,
-    ) -> None:
-        prepare_process()  # a node that the user started lacks the driver's environment
-        with importing_torch():
-            numerics.configure_inference()
-        if (cores := max(cores, cores_beside_gpu())) > 1:
-            from models.native import routine
-
-            routine.add_threads(cores - 1)  # native code gives the same bits on any thread count
-        driver.join()
-        self._factory, self._direct, self._driver = factory, direct, driver
-        self._worker: Worker[Job, Result] | None = None
-        self._writer: Callable[[str, Job], Result] | None = None
-
-    def started(self) -> bool:
-        """Return whether this actor can use `write`. The call completes once the actor runs."""
-        return self._direct is not None and self._direct.reached()
-
-    def stream(self, job: Job, attempt: int) -> Iterator[Result]:
-        if self._worker is None:
-            _check_gpu()
-            self._worker = self._factory()
-        with self._counting(attempt):
-            yield from self._worker(job)
-
-    def write(self, clip: str, job: Job, attempt: int, more: Mapping[str, Job]) -> list[Result]:
-        """Process clips, write them to the driver's disk, and return one result for each.
-
-        After `clip`, it takes as many of `more` as succeed within `_CALL_SECONDS`.
-        This is not a generator, because a stream of one result costs the driver twice as much time
-        as a plain call.
-        """
-        assert self._direct is not None
-        if self._writer is None:
-            _check_gpu()
-            self._writer = self._direct.factory()
-        end = time.monotonic() + _CALL_SECONDS
-        with self._counting(attempt):
-            results = [self._writer(clip, job)]
-        with suppress(Exception):  # that clip is the first of a later call, which reports its error
-            for other in itertools.takewhile(lambda _: time.monotonic() < end, more):
-                results.append(self._writer(other, more[other]))
-        return results
-
-    def _counting(self, attempt: int) -> AbstractContextManager[None]:
-        return (
-            listening(_Count(_count_file(self._direct.folder, attempt), self._driver))
-            if self._direct
-            else nullcontext()
-        )
 
 
 if TYPE_CHECKING:
 
     class _Handle(ActorHandle[object]):
-        """The handle of an `_Actor`, whose methods Ray's own types do not know."""
+        """The handle of an `Actor`, whose methods Ray's own types do not know."""
 
         started: ActorMethod
         stream: ActorMethod
@@ -195,15 +81,6 @@ if TYPE_CHECKING:
 
 
 Idle = tuple["_Handle", bool]
-
-
-def _check_gpu() -> None:
-    if ray.get_gpu_ids():
-        device_here()  # explains a GPU that PyTorch cannot use
-
-
-def _count_file(folder: Path, attempt: int) -> Path:
-    return folder / f"{attempt}.count"
 
 
 def run(
@@ -240,7 +117,7 @@ def run(
     if not jobs:
         return
     size = pool_size(len(jobs), gpus)
-    cores = _cores_each(size) if native and not gpus else 1
+    cores = cores_per_worker(size) if native and not gpus else 1
     if ledger.is_trial():  # it times the clips of one worker
         size = cores = 1
     with Progress(
@@ -311,9 +188,7 @@ class Pool(Generic[Job, Result]):
         self.idle: list[Idle] = []
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
         self._lengths, self._direct = lengths, direct
-        self._actor_class = ray.remote(_Actor).options(
-            num_cpus=cores, num_gpus=gpus, max_restarts=0
-        )
+        self._actor_class = ray.remote(Actor).options(num_cpus=cores, num_gpus=gpus, max_restarts=0)
         self._driver = Driver.this()
         self._cores = cores
         self._max_actors = size
@@ -387,9 +262,9 @@ class Pool(Generic[Job, Result]):
             self._finish(attempt)
         except RayError as error:
             self._drop(attempt)
-            if _raised_by_worker(error):
+            if raised_by_worker(error):
                 self.causes[clip] = cast("RayTaskError", error).cause
-                self.failures[clip] = _reason(error)
+                self.failures[clip] = worker_message(error)
                 self._assign(attempt.actor, attempt.writes)
             else:
                 ray.kill(attempt.actor)
@@ -407,14 +282,14 @@ class Pool(Generic[Job, Result]):
                 self.running[call] = attempt
 
     def read_counts(self) -> None:
-        """Update the progress from the frame counts that actors have written; see `_Count`."""
-        if self._direct is None or time.monotonic() - self._counts_read < _COUNT_SECONDS:
+        """Update the progress from the frame counts that actors have written to their `count_file`."""
+        if self._direct is None or time.monotonic() - self._counts_read < COUNT_SECONDS:
             return
         self._counts_read = time.monotonic()
         for attempt in self.running.values():
             with suppress(FileNotFoundError):
                 attempt.count.reach(
-                    int(_count_file(self._direct.folder, attempt.number).read_bytes())
+                    int(count_file(self._direct.folder, attempt.number).read_bytes())
                 )
 
     def _receive_more(self, attempt: _Attempt, values: Sequence[Result]) -> None:
@@ -441,7 +316,7 @@ class Pool(Generic[Job, Result]):
 
     def _remove_count(self, attempt: _Attempt) -> None:
         if self._direct is not None:
-            _count_file(self._direct.folder, attempt.number).unlink(missing_ok=True)
+            count_file(self._direct.folder, attempt.number).unlink(missing_ok=True)
 
     def _actors(self) -> int:
         return len(self.starting) + len(self.running)
@@ -487,7 +362,7 @@ class Pool(Generic[Job, Result]):
         log.debug("the worker of clip %r died:\n%s", attempt.clip, error)
         self.idle.clear()  # they may have been on the same node, and would use up the attempts
         clip = attempt.clip
-        out_of_memory = _cause(error, OutOfMemoryError)
+        out_of_memory = cause_of(error, OutOfMemoryError)
         if out_of_memory:
             self._shrink()
             if attempt.alone:
@@ -496,7 +371,7 @@ class Pool(Generic[Job, Result]):
             self._deaths[clip] += 1
         if self._deaths[clip] == _MAX_ATTEMPTS:
             self.failures[clip] = (
-                f"its worker died {_MAX_ATTEMPTS} times (last error: {_summary(error)}); is there "
+                f"its worker died {_MAX_ATTEMPTS} times (last error: {summarise(error)}); is there "
                 "enough memory?"
             )
         elif self._memory_kills[clip] == _MAX_ATTEMPTS:
@@ -511,7 +386,7 @@ class Pool(Generic[Job, Result]):
 
     def _start_failed(self, error: RayError) -> None:
         """Allow another start, or fail all waiting clips if no actor can be started."""
-        out_of_memory = _cause(error, OutOfMemoryError)
+        out_of_memory = cause_of(error, OutOfMemoryError)
         alone = not self._actors()
         if out_of_memory:
             self._shrink()
@@ -525,7 +400,7 @@ class Pool(Generic[Job, Result]):
                 _out_of_memory(str(out_of_memory))
                 if out_of_memory
                 else (
-                    f"{_MAX_ATTEMPTS} workers failed to start; the last error was {_summary(error)}"
+                    f"{_MAX_ATTEMPTS} workers failed to start; the last error was {summarise(error)}"
                 )
             )
             self.failures |= dict.fromkeys(self.waiting, why)
@@ -545,68 +420,6 @@ class Pool(Generic[Job, Result]):
             self._memory_reported = True
 
 
-def pool_size(jobs: int, gpus: float) -> int:
-    """The number of workers, at most `jobs`, that can each have a core and `gpus` of a GPU.
-
-    Raises:
-        VSRError: there is room for none.
-    """
-    resources = ray.cluster_resources()
-    size = min(jobs, int(resources.get("CPU", 0)))
-    if gpus and (count := wanted()):
-        # Actors that wait for a GPU make the autoscaler add nodes, which bring their own cores.
-        size = min(jobs, int(count / gpus))
-    elif gpus:
-        size = min(size, int(resources.get("GPU", 0) / gpus))
-    if size < 1:
-        raise VSRError(
-            f"the Ray cluster has no room for a worker with 1 CPU and {gpus:g} GPU: add a node, or "
-            "lower VSR_GPU_SHARE."
-        )
-    return size
-
-
-def _cores_each(workers: int) -> int:
-    """The most cores that each of `workers` workers can get within the stage's share of Ray.
-
-    A worker's cores must be on one node. Ray does not say which nodes the busy cores are on, so
-    they are subtracted from every node; otherwise a worker might wait until a training ends.
-    """
-    nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
-    busy = sum(nodes) - int(ray.available_resources().get("CPU", 0))
-    within_share = range(sum(nodes) // parallel_stages() // workers, 1, -1)
-    return next(
-        (
-            cores
-            for cores in within_share
-            if sum(max(0, node - busy) // cores for node in nodes) >= workers
-        ),
-        1,
-    )
-
-
-def _raised_by_worker(error: RayError) -> bool:
-    """Whether the worker's code raised the error, rather than Ray losing a process or a result."""
-    return isinstance(error, RayTaskError) and not isinstance(error.cause, RayError)
-
-
-def _cause(error: RayError, kind: type[RayError]) -> RayError | None:
-    """Return the error, unwrapped if a task raised it, if it is of type `kind`; else None."""
-    cause = error.cause if isinstance(error, RayTaskError) else error
-    return cause if isinstance(cause, kind) else None
-
-
-def _summary(error: RayError) -> str:
-    """The type name of a Ray error, or its last line if an actor's constructor failed."""
-    died = _cause(error, ActorDiedError)
-    lines = [line.strip() for line in str(error).splitlines() if line.strip()]
-    return (
-        lines[-1]
-        if isinstance(died, ActorDiedError) and died.actor_init_failed
-        else type(error).__name__
-    )
-
-
 def _out_of_memory(message: str) -> str:
     """The failure reason for a clip that ran out of memory, with the figures in Ray's `message`."""
     figures = re.search(r"was ([\d.]+) ?GB used / ([\d.]+) ?GB limit", message)
@@ -616,13 +429,3 @@ def _out_of_memory(message: str) -> str:
         "close other programs, run fewer stages in parallel, or use smaller windows, tiles or "
         "frames."
     )
-
-
-def _reason(error: RayError) -> str:
-    """The message that the worker raised, without Ray's traceback."""
-    cause = (
-        error.cause
-        if isinstance(error, RayTaskError) and isinstance(error.cause, Exception)
-        else error
-    )
-    return reason(cause, str(error))

@@ -33,7 +33,7 @@ class SavedResults(Generic[T]):
     def has(self, clip: str) -> bool:
         """Whether the result of a clip is saved. A damaged one is deleted, with a message."""
         path = self._path(clip)
-        if path.exists() and (data := path.read_bytes()) != _sealed(data[:-32]):
+        if path.exists() and (data := path.read_bytes()) != _append_digest(data[:-32]):
             log.warning("the saved result of clip %r was damaged, and is computed again.", clip)
             path.unlink()
         return path.exists()
@@ -49,7 +49,9 @@ class SavedResults(Generic[T]):
 
     def done(self, clip: str) -> None:
         """Save the received result of a finished clip."""
-        write(self._path(clip), _sealed(pickle.dumps(self._received.pop(clip))), durable=False)
+        write(
+            self._path(clip), _append_digest(pickle.dumps(self._received.pop(clip))), durable=False
+        )
 
     def drop(self, clip: str) -> None:
         """Forget the unsaved result of a clip that failed or will be retried."""
@@ -59,6 +61,6 @@ class SavedResults(Generic[T]):
         return self._folder / f"{file_name(clip)}.pickle"
 
 
-def _sealed(data: bytes) -> bytes:
+def _append_digest(data: bytes) -> bytes:
     """Append the 32 bytes of the SHA-256 to a pickle, which `pickle.loads` ignores."""
     return data + hashlib.sha256(data).digest()

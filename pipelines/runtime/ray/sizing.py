@@ -1,9 +1,10 @@
-"""Chooses the number and size of a training's workers, and how many stages share a cluster."""
+"""Chooses the number and size of workers, and how many stages share a cluster."""
 
 from __future__ import annotations
 
+import logging
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 import ray
@@ -13,6 +14,8 @@ from pipelines.runtime.ray import gpus
 from pipelines.runtime.resources import parallel_stages
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 _MOST_PIXELS_ON_CPU = 10**9
 """Total LR pixels above which a training needs a GPU, unless the CPU is explicitly requested.
@@ -41,7 +44,7 @@ class Workers:
     sharded: bool = False
 
     @staticmethod
-    def from_environment(batch: int, say: Callable[[str], None] = print) -> Workers:
+    def from_environment(batch: int) -> Workers:
         """Choose a training's workers from the environment variables and the cluster's resources.
 
         `VSR_TRAIN_WORKERS` sets their number. The default is one per GPU, as long as more workers
@@ -49,9 +52,8 @@ class Workers:
         of each. By default they divide a node's cores, leaving an equal share to each parallel
         stage, but a GPU keeps its share. `VSR_TRAIN_SHARDED=1` shards the optimiser state.
 
-        If `VSR_GPUS` is set, the call waits for the requested GPUs and reports that through `say`;
-        if only some arrive, not all workers fit yet. Otherwise it uses the GPUs that the cluster
-        has.
+        If `VSR_GPUS` is set, the call waits for the requested GPUs; if only some arrive, not all
+        workers fit yet. Otherwise it uses the GPUs that the cluster has.
 
         Raises:
             VSRError: a variable is not a positive whole number, the cluster is too small, or see
@@ -60,8 +62,10 @@ class Workers:
         wanted = gpus.wanted()
         count = _count(batch)
         if (asked := settings.TRAIN_WORKERS.get() or 0) > count:
-            say(f"VSR_TRAIN_WORKERS is {asked}, but the batch size is {batch}: using {count}")
-        gpu = gpus.available(count, say)
+            log.warning(
+                "VSR_TRAIN_WORKERS is %d, but the batch size is %d: using %d", asked, batch, count
+            )
+        gpu = gpus.available(count)
         stages = parallel_stages()
         if gpu:
             share = min(
@@ -122,13 +126,13 @@ def _most_workers(batch: int, most: int) -> int:
     return math.ceil(batch / math.ceil(batch / max(1, most)))
 
 
-def workers_for(schedule: Schedule, say: Callable[[str], None]) -> Workers:
+def workers_for(schedule: Schedule) -> Workers:
     """Call `Workers.from_environment`, but refuse a long CPU training unless `VSR_GPUS` is 0.
 
     Raises:
         VSRError: see `Workers.from_environment`, or the training is too long for a CPU.
     """
-    workers = Workers.from_environment(schedule.batch, say)
+    workers = Workers.from_environment(schedule.batch)
     pixels = schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
     if not workers.gpu and gpus.wanted() is None and pixels > _MOST_PIXELS_ON_CPU:
         raise VSRError(
@@ -158,3 +162,43 @@ def gpu_count() -> int:
 def _count(batch: int) -> int:
     """The number of workers of a training. Each needs at least one sample of the batch."""
     return min(batch, settings.TRAIN_WORKERS.get() or _most_workers(batch, gpu_count()))
+
+
+def pool_size(jobs: int, gpu_share: float) -> int:
+    """The number of workers, at most `jobs`, that can each have a core and `gpu_share` of a GPU.
+
+    Raises:
+        VSRError: there is room for none.
+    """
+    resources = ray.cluster_resources()
+    size = min(jobs, int(resources.get("CPU", 0)))
+    if gpu_share and (count := gpus.wanted()):
+        # Actors that wait for a GPU make the autoscaler add nodes, which bring their own cores.
+        size = min(jobs, int(count / gpu_share))
+    elif gpu_share:
+        size = min(size, int(resources.get("GPU", 0) / gpu_share))
+    if size < 1:
+        raise VSRError(
+            f"the Ray cluster has no room for a worker with 1 CPU and {gpu_share:g} GPU: add a node, or "
+            "lower VSR_GPU_SHARE."
+        )
+    return size
+
+
+def cores_per_worker(workers: int) -> int:
+    """The most cores that each of `workers` workers can get within the stage's share of Ray.
+
+    A worker's cores must be on one node. Ray does not say which nodes the busy cores are on, so
+    they are subtracted from every node; otherwise a worker might wait until a training ends.
+    """
+    nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
+    busy = sum(nodes) - int(ray.available_resources().get("CPU", 0))
+    within_share = range(sum(nodes) // parallel_stages() // workers, 1, -1)
+    return next(
+        (
+            cores
+            for cores in within_share
+            if sum(max(0, node - busy) // cores for node in nodes) >= workers
+        ),
+        1,
+    )

@@ -147,7 +147,7 @@ def run(
     if here := settings.IN_PROCESS.get():
         workers = Workers(1, settings.TRAIN_CPUS.get() or cores(), may_use_gpu())
     else:
-        workers = workers or workers_for(schedule, say)
+        workers = workers or workers_for(schedule)
         _prepare_cluster(workers)
     devices_used.note(folder, "cuda" if workers.gpu else "cpu")
     config: _Config = {
@@ -223,7 +223,7 @@ def _train_on_cluster(
         failures.add(failure)
         find_dead_nodes()
         if workers.gpu:
-            gpus.wait_for(1, say)
+            gpus.wait_for(1)
         stopped = running
         # Any other GPUs may be busy for days.
         count = failure.args[0] if isinstance(failure, MoreWorkersFit) else stopped.count

@@ -24,7 +24,6 @@ from dvc.dvcfile import Lockfile
 from dvc.stage.serialize import to_lockfile
 from dvc.utils.serialize import dumps_yaml, parse_yaml
 
-from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.atomic import write
 
 HEADER = "schema: '2.0'\nstages:\n"
@@ -44,7 +43,7 @@ def with_entries(text: str, entries: Mapping[str, object]) -> str | None:
     if blocks is None:
         return None
     for name, entry in entries.items():
-        block = dumps_yaml({"stages": {name: _unshared(entry)}}).partition("\n")[2]
+        block = dumps_yaml({"stages": {name: _copy_without_aliases(entry)}}).partition("\n")[2]
         blocks[block.partition("\n")[0]] = block
     return HEADER + "".join(blocks.values())
 
@@ -66,14 +65,14 @@ def _blocks(text: str) -> dict[str, str] | None:
     }
 
 
-def _unshared(value: object) -> object:
+def _copy_without_aliases(value: object) -> object:
     """Copy nested mappings and lists so that no object occurs twice.
 
     YAML then needs no alias, whose name could clash with another stage's.
     """
     if isinstance(value, Mapping):
-        return {key: _unshared(each) for key, each in value.items()}
-    return [_unshared(each) for each in value] if isinstance(value, list) else value
+        return {key: _copy_without_aliases(each) for key, each in value.items()}
+    return [_copy_without_aliases(each) for each in value] if isinstance(value, list) else value
 
 
 def _dump_stages(lock: Lockfile, stages: Sequence[object], **options: object) -> None:
@@ -107,5 +106,4 @@ if __name__ == "__main__":
     # In all other cases, DVC looks up other stages too.
     if "--single-item" in sys.argv and "--pull" not in sys.argv:
         Lockfile.load = partialmethod(_load_entry, sys.argv[-1])
-    with cached_params():
-        sys.exit(cli.main())
+    sys.exit(cli.main())

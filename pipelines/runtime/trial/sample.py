@@ -43,7 +43,7 @@ def names(root: Path, loaded: Params, corpus: str, clips: Sequence[SourceClip]) 
         clip.name: _Row(clip.split, clip.parameters.get("motion"), frames.get(clip.name, 1))
         for clip in clips
     }
-    return _chosen(root, loaded, corpus, rows)
+    return _choose_clips(root, loaded, corpus, rows)
 
 
 def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
@@ -55,7 +55,7 @@ def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
         name: _Row(clip.attributes.split, clip.attributes.parameters.get("motion"), clip.frames)
         for name, clip in Store(real / "data" / "hr" / corpus).clips.items()
     }
-    chosen = _chosen(stage.root, loaded, corpus, rows)
+    chosen = _choose_clips(stage.root, loaded, corpus, rows)
     for out in stage.outs:
         store = Store(real / out.relative_to(stage.root))
         clips = [store.clip(name) for name in store.clips if name in chosen]
@@ -81,7 +81,7 @@ def factor(root: Path, corpus: str, split: str | None = None) -> float:
     return scaled / pixels.total() if pixels else 1.0
 
 
-def _chosen(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -> set[str]:
+def _choose_clips(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -> set[str]:
     from pipelines.runtime.dvc.data_checks import motions
     from pipelines.training.batches.clip_sets import evenly_spaced
 

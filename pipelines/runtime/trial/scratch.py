@@ -101,9 +101,9 @@ def _create(root: Path, scratch: Path, loaded: Params) -> None:
 def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
     """The contents of a workspace's params.yaml and recipes for a trial, by path."""
     files = (Path("params.yaml"), params.FILES["recipes"], params.FILES["methods"])
-    tree, recipes, methods = (_unshared(yaml_files.read(root / file)) for file in files)
+    tree, recipes, methods = (_copy_without_aliases(yaml_files.read(root / file)) for file in files)
     # With their aliases written out, all recipes would take each stage seconds to parse.
-    methods = _used(_unshared(inheritance.completed(methods)), loaded)
+    methods = _used_profiles(_copy_without_aliases(inheritance.completed(methods)), loaded)
     recipes = {name: steps for name, steps in recipes.items() if name in loaded.degradations}
     profiles = (profile for each in methods.values() for profile in each.values())
     for entry in (*tree.get("starts", {}).values(), *profiles):
@@ -121,7 +121,7 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
     return dict(zip(files, (tree, recipes, methods), strict=True))
 
 
-def _used(methods: dict[str, Any], loaded: Params) -> dict[str, Any]:
+def _used_profiles(methods: dict[str, Any], loaded: Params) -> dict[str, Any]:
     """The profiles that the study's methods name, and those that define a user's network."""
     entries = (*loaded.experiments.values(), *loaded.baselines.values())
     named = {(entry.method, entry.profile) for entry in entries}
@@ -144,6 +144,6 @@ def _shorten(training: dict[str, Any]) -> None:
         loss.get("discriminator", {}).pop("periods", None)
 
 
-def _unshared(tree: object) -> Any:
+def _copy_without_aliases(tree: object) -> Any:
     """A copy in which YAML's aliases are separate objects."""
     return json.loads(json.dumps(tree, default=str))

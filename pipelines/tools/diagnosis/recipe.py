@@ -96,7 +96,7 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
             f"the compression of {', '.join(heavily_compressed)} hides noise, so the recipe may have "
             "too little of it"
         )
-    return recipe, caveats + _unreproduced(found)
+    return recipe, caveats + _describe_unreproduced(found)
 
 
 def blur_discount(sigma: Estimate) -> float:
@@ -170,7 +170,7 @@ def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], li
     caveats = (
         [] if across and along else ["the blur is unknown, so the recipe downscales HR by bicubic"]
     )
-    return recipe, caveats + _unreproduced([one])
+    return recipe, caveats + _describe_unreproduced([one])
 
 
 def _encodings(strengths: Iterable[tuple[Diagnosis, float]]) -> list[dict[str, Any]]:
@@ -190,7 +190,7 @@ def _one_of(options: list[dict[str, Any]]) -> dict[str, Any]:
     }
 
 
-def _unreproduced(diagnoses: Sequence[Diagnosis]) -> list[str]:
+def _describe_unreproduced(diagnoses: Sequence[Diagnosis]) -> list[str]:
     """Return one sentence for each degradation of the clips that no recipe reproduces."""
     caveats = []
     unknown_crf = [
@@ -444,7 +444,7 @@ def with_suite(
         "  footage:",
         *(
             f"    {json.dumps(diagnosis.name, ensure_ascii=False)}: "
-            f"{yaml_editor.flow(_diagnosed(diagnosis))}"
+            f"{yaml_editor.flow(_diagnosed_fields(diagnosis))}"
             for diagnosis in found
         ),
     ]
@@ -453,7 +453,7 @@ def with_suite(
     return yaml_editor.with_entry(text, ("suites",), "\n".join(lines))
 
 
-def _diagnosed(diagnosis: Diagnosis) -> dict[str, object]:
+def _diagnosed_fields(diagnosis: Diagnosis) -> dict[str, object]:
     """Return a diagnosis's frame size, blur, noise and CRF as fields of `params.Diagnosed`."""
     fields: dict[str, object] = {"size": list(diagnosis.facts["size"])}
     if severity := diagnosis.severity:

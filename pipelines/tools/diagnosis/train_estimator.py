@@ -103,7 +103,7 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
     image_index = int(rng.integers(len(_pictures)))
     scale = int(rng.choice([1, 2, 3, 4], p=[0.25, 0.15, 0.15, 0.45]))
     upscaling = float(rng.choice([1.5, 2, 2.5, 3])) if rng.random() < 0.2 else 1.0
-    clip = _moving(rng, _pictures[image_index][1], scale, upscaling)
+    clip = _pan_clip(rng, _pictures[image_index][1], scale, upscaling)
     least, most = (0.5, 4.5) if scale == 1 else (0.3, 5.0)
     sigma_x = _log_uniform(rng, least, most)
     sigma_y = sigma_x if rng.random() < 0.25 else _log_uniform(rng, least, most)
@@ -156,7 +156,7 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
     return image_index, measured, crf, np.array(targets)
 
 
-def _moving(rng: np.random.Generator, image: np.ndarray, scale: int, larger: float) -> Tensor:
+def _pan_clip(rng: np.random.Generator, image: np.ndarray, scale: int, larger: float) -> Tensor:
     """Make a clip by panning a window over an image: (FRAMES, 3, H, W) in 8-bit levels.
 
     It is at most `LARGEST` once downscaled by `scale` and upscaled by `larger`. The image is first

@@ -38,7 +38,7 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
     table.append(("noise", _noise(findings["noise"])))
     table.append(("halos", _halos(findings["halos"])))
     table.append(("JPEG", _text(findings["jpeg"], "quality ")))
-    table.append(("upscaled", _enlarged(findings["upscaled"])))
+    table.append(("upscaled", _describe_upscaling(findings["upscaled"])))
     fields = findings["interlaced"]
     table.append(("fields", _fields(fields)))
     table.append(("duplicates", _list(findings["doubled"])))
@@ -108,7 +108,7 @@ def _halos(share: float | Unknown) -> str:
     )
 
 
-def _enlarged(factor: Estimate | Unknown) -> str:
+def _describe_upscaling(factor: Estimate | Unknown) -> str:
     if isinstance(factor, Unknown):
         return _text(factor)
     return f"{factor} times" if factor.value >= ENLARGED else "no"

@@ -90,7 +90,7 @@ class ClusterRestorer(Restorer):
     def __init__(self, model: Model, options: Options, workers: Workers) -> None:
         super().__init__(model, options)
         self.device = workers.device
-        self.divider = Divider(model, options, _WorkerMemory(workers, self._saved))
+        self.divider = Divider(model, options, _WorkerMemory(workers, self._save_network))
         self._workers = workers
         self._running = ExitStack()
         self._cuts: dict[int, Cuts] = {}
@@ -161,7 +161,7 @@ class ClusterRestorer(Restorer):
         results = self._workers.chain(self._tasks(place, first))
         self._results = self._running.enter_context(closing(results))
 
-    def _saved(self, network: Network) -> _SavedModel:
+    def _save_network(self, network: Network) -> _SavedModel:
         """Save the model's network, or one that was made from it, for the workers."""
         weights = self._weights
         if network is not self.model.network:
@@ -174,7 +174,7 @@ class ClusterRestorer(Restorer):
         """Yield a task for every part from frame `first` of the expected clip `start` on."""
         for place, (clip, sizes) in enumerate(self._clips[start:], start):
             network = self.network_for(clip, sizes)
-            saved, pieces = self._saved(network), self._pieces[place]
+            saved, pieces = self._save_network(network), self._pieces[place]
             wanted = range(first if place == start else 0, network.output_frames(clip.count))
             cuts = self._cuts[place] = Cuts()
             frames, priors = self._guided(clip)

@@ -125,7 +125,7 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
         raise unknown("--fields", kind, FIELDS)
     info = clip.info
     whole = clip.whole or clip.info
-    pattern = None if kind in ("tff", "bff") else _detected(clip)
+    pattern = None if kind in ("tff", "bff") else _detect_fields(clip)
     if kind == "telecine":
         pattern = fields.Fields(pattern.order if pattern else "auto", telecine=True)
     elif kind != "auto":
@@ -168,7 +168,7 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
     return edited, f"it is {pattern}: its {clip.count} frames become the {count} of the film"
 
 
-def _detected(clip: Footage) -> fields.Fields | None:
+def _detect_fields(clip: Footage) -> fields.Fields | None:
     if clip.info is None:
         return fields.detect(to_uint8(frame[..., 1]) for frame in clip.frames())
     return fields.detect(

@@ -109,7 +109,7 @@ def guiding(
         if "motion" in network.priors:
             return partial(_with_gbuffers, network, set())
         if published and published.prior:
-            return _computing(
+            return _computed_priors(
                 network, TypeAdapter(computed.Model).validate_python(published.prior), device
             )
     config = params.load()
@@ -136,10 +136,10 @@ def guiding(
         )
     model = params.entry("prior", usable_priors, name)
     _check_prior(trained_prior, name, model)
-    return _computing(network, model, device)
+    return _computed_priors(network, model, device)
 
 
-def _computing(
+def _computed_priors(
     network: Network, model: params.MaskModel | params.FlowModel, device: str
 ) -> Guiding:
     from pipelines.priors import computed

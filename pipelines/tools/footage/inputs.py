@@ -74,7 +74,7 @@ def open_lr(
     if destination:
         check_apart(source, destination)
     fields = options.fields or ("auto" if options.deinterlace else None)
-    return {name: _edited(clip, span, fields, fps) for name, clip in clips.items()}
+    return {name: _apply_edits(clip, span, fields, fps) for name, clip in clips.items()}
 
 
 def _check_read(
@@ -105,7 +105,7 @@ def _check_read(
             say(f"{path.name}: {note}.")
 
 
-def _edited(
+def _apply_edits(
     clip: Footage,
     span: tuple[edits.Position | None, edits.Position | None],
     fields: str | None,

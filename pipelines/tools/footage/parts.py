@@ -129,7 +129,7 @@ def divide(
         )
         is_over = number < len(cuts) and network.time_scale * cuts[number] <= wanted.start
         continues = False
-        for group, count, hands_over in _grouped(
+        for group, count, hands_over in _group_passes(
             passes, network, tiled, None if pieces.restarts else longest
         ):
             last_inputs, _, last = group[-1]
@@ -143,7 +143,7 @@ def divide(
             start += length
 
 
-def _grouped(
+def _group_passes(
     passes: Iterable[Pass], network: Network, tiled: bool, longest: int | None
 ) -> Iterator[tuple[list[Pass], int, bool]]:
     """Join a scene's passes to parts.

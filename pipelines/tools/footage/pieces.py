@@ -165,24 +165,24 @@ class Divider:
                 f"--tile {tile}."
             )
         if tile is None and longest > window:
-            yield self._noted(clip.size, longest, None)
+            yield self._build_pieces(clip.size, longest, None)
             self._lengthens = False
             note(
                 f"out of memory: continuing in passes of {window} frames, as with --window "
                 f"{window}."
             )
-        yield self._noted(clip.size, window, tile)
+        yield self._build_pieces(clip.size, window, tile)
         for side in TILES:
             if may_tile and side < (tile or max(clip.size)):
                 note(f"out of memory: continuing in tiles of {side} pixels, as with --tile {side}.")
-                yield self._noted(clip.size, window, side)
+                yield self._build_pieces(clip.size, window, side)
         raise VSRError(
             f"{getattr(clip, 'path', 'the clip')}: {window} frames of "
             f"{clip.size[1]}x{clip.size[0]} at once do not fit into memory: give a smaller "
             "--window or --tile, or another --device."
         )
 
-    def _noted(self, size: Size, window: int, tile: int | None) -> Pieces:
+    def _build_pieces(self, size: Size, window: int, tile: int | None) -> Pieces:
         """Build the pieces with this window and tile, and remember them in `used`."""
         self.used[size] = replace(self.asked, window=window, tile=tile, short_end=self._lengthens)
         return self.used[size]

@@ -241,7 +241,7 @@ def _whole(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
         frame, (width, height), interpolation=cv2.INTER_AREA if smaller else cv2.INTER_CUBIC
     )
     left, top, across, down = (round(side * width / hr[1]) for side in region)
-    return _marked(image, (left, top, across, down))
+    return _outline_box(image, (left, top, across, down))
 
 
 def _detail(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
@@ -251,7 +251,7 @@ def _detail(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
     # Positions of the pixel centres in the frame, whose corner coincides with that of HR.
     y = (top + (np.arange(rows) + 0.5) / rows * height) * frame.shape[0] / hr[0]
     x = (left + (np.arange(columns) + 0.5) / columns * width) * frame.shape[1] / hr[1]
-    return _marked(frame[y.astype(int)[:, None], x.astype(int)], (0, 0, columns, rows))
+    return _outline_box(frame[y.astype(int)[:, None], x.astype(int)], (0, 0, columns, rows))
 
 
 def _fit(height: int, width: int) -> tuple[int, int]:
@@ -260,7 +260,7 @@ def _fit(height: int, width: int) -> tuple[int, int]:
     return max(1, round(height * factor)), max(1, round(width * factor))
 
 
-def _marked(picture: np.ndarray, box: Box) -> np.ndarray:
+def _outline_box(picture: np.ndarray, box: Box) -> np.ndarray:
     """Outline a box in orange between white lines, so that it shows on any background."""
     left, top, width, height = box
     image = Image.fromarray(picture)

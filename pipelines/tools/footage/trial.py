@@ -93,11 +93,11 @@ def compare(
     with Progress("restore", METHODS) as progress:
         for method in methods:
             try:
-                restored = list(progress.counted(_restored(method, part, scale)))
+                restored = list(progress.counted(_restore_crop(method, part, scale)))
             except VSRError as error:
                 progress.note(f"{method} is left out: {error}")
                 continue
-            trials.append(_measured(method, restored, part, found, scale))
+            trials.append(_score_crop(method, restored, part, found, scale))
             progress.clip()
             if len(trials) == METHODS:
                 break
@@ -112,7 +112,7 @@ def compare(
     return trials
 
 
-def _restored(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
+def _restore_crop(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
     """Restore the crop with a trained method of the workspace, dropping interpolated frames."""
     weights = params.workspace() / "data" / "trained" / method / WEIGHTS
     network = networks.load(weights)
@@ -124,7 +124,7 @@ def _restored(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
     return islice(restored, 0, None, network.time_scale)
 
 
-def _measured(
+def _score_crop(
     method: str, restored: Sequence[np.ndarray], part: InMemory, found: Diagnosis, scale: int
 ) -> Trial:
     """Score restored frames without ground truth: consistency with the LR crop, and NIQE."""

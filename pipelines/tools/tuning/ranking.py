@@ -30,7 +30,7 @@ class Ranking:
     def written(self, method: str) -> dict[str, str]:
         """The scores of a method as text, by the metrics' labels."""
         return {
-            metric.label: _written(metric, value)
+            metric.label: _format_value(metric, value)
             for metric, value in zip(self.metrics, self.scores[method], strict=True)
         }
 
@@ -40,7 +40,7 @@ class Ranking:
         sentences = [f"{self.best} is best by {first.label}"]
         for method in list(self.scores)[1:2]:
             sentences[0] += (
-                f", {_written(first, abs(self.scores[self.best][0] - self.scores[method][0]))} "
+                f", {_format_value(first, abs(self.scores[self.best][0] - self.scores[method][0]))} "
                 f"ahead of {method}"
             )
         if self.level:
@@ -48,9 +48,7 @@ class Ranking:
         for place, metric in enumerate(others, 1):
             values = {method: scores[place] for method, scores in self.scores.items()}
             leader = (max if metric.higher_is_better else min)(values, key=values.__getitem__)
-            against = (
-                f"{_written(metric, values[leader])} against {_written(metric, values[self.best])}"
-            )
+            against = f"{_format_value(metric, values[leader])} against {_format_value(metric, values[self.best])}"
             disagrees = f"{metric.label} disagrees and prefers {leader} ({against}): compare the two on your clip"
             sentences.append(f"{metric.label} agrees" if leader == self.best else disagrees)
         return ". ".join(sentences) + "."
@@ -76,5 +74,5 @@ def rank(suite: Suite, cells: Iterable[Cell]) -> Ranking:
     )
 
 
-def _written(metric: Metric, value: float) -> str:
+def _format_value(metric: Metric, value: float) -> str:
     return f"{value:.{metric.decimals}f} {metric.unit}".strip()

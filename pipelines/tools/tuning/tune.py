@@ -78,7 +78,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
     cells = results.load(root / "results")
     reported = (each.found.level for each in footage.answers(loaded, cells) if each.suite == NAME)
     ranking = replace(rank(suite, cells), level=next(reported, ()))
-    atomic.write(root / BEST, _trained(root, ranking.best).read_bytes())
+    atomic.write(root / BEST, _weights_file(root, ranking.best).read_bytes())
     preview = _preview(root, sample, ranking, request.scale, device)
     _repro(root, environment, [])
     return preview, restore_command(clip, sample, root, request.scale)
@@ -93,7 +93,7 @@ def restore_command(clip: Path, sample: Sample, root: Path, scale: int) -> str:
         if clip.suffix.lower() in (".mp4", ".mov", ".mkv")
         else ".mkv"
     )
-    paths = (clip, Path(f"{sample.whole.name}_restored{suffix}"), root / BEST)
+    paths = (clip, Path(f"{sample.whole.name}_restore_sample{suffix}"), root / BEST)
     source, destination, best = (
         f"./{path}" if str(path).startswith("-") else str(path) for path in paths
     )
@@ -164,14 +164,14 @@ def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
         )
 
 
-def _trained(root: Path, method: str) -> Path:
+def _weights_file(root: Path, method: str) -> Path:
     return root / "data" / "trained" / method / WEIGHTS
 
 
 def _preview(root: Path, sample: Sample, ranking: Ranking, scale: int, device: str) -> Preview:
     """The clip's preview for the report, with bicubic as the last track."""
     names = sorted(ranking.scores, key=lambda name: name == BICUBIC)
-    restore = partial(_restored, root, sample, names, scale, device)
+    restore = partial(_restore_sample, root, sample, names, scale, device)
     preview = isolated.call(restore) if device == "cuda" else restore()
     preview.verdict = ranking.verdict()
     for track in preview.tracks:
@@ -180,9 +180,11 @@ def _preview(root: Path, sample: Sample, ranking: Ranking, scale: int, device: s
     return preview
 
 
-def _restored(root: Path, sample: Sample, names: list[str], scale: int, device: str) -> Preview:
+def _restore_sample(
+    root: Path, sample: Sample, names: list[str], scale: int, device: str
+) -> Preview:
     """Restore the sample with the named methods, unless the workspace already has that preview."""
-    models = {name: load(_trained(root, name), device=device) for name in names}
+    models = {name: load(_weights_file(root, name), device=device) for name in names}
     preview = player.read(root)
     if preview is None or preview.made_from != side_by_side.made_from(sample, models, scale):
         with limit_threads(machine.cores()), atomic.atomic_folder(root / player.FOLDER) as folder:

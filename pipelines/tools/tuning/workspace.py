@@ -108,7 +108,7 @@ def make(
     for note in unreproduced:
         say(f"{note[0].upper()}{note[1:]}.")
     start = candidates[0]
-    options, training = _training(start, request, diagnosis, gpu)
+    options, training = _choose_recipe(start, request, diagnosis, gpu)
     say(
         f"{request.minutes:g} minutes are {training.iterations} steps of {start.name} on this "
         f"machine."
@@ -184,7 +184,7 @@ def training_of(loaded: Params) -> Training:
     return training
 
 
-def _training(
+def _choose_recipe(
     start: Candidate, request: Request, diagnosis: Diagnosis, gpu: bool
 ) -> tuple[dict[str, Any], Training]:
     options, training = initial_recipe(start, request.scale)

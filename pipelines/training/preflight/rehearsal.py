@@ -51,11 +51,11 @@ def rehearse(network: Network, training: Training) -> list[Note]:
                 _step(network, training)
             with (
                 tempfile.TemporaryDirectory() as folder,
-                _failing(network, "to be saved and loaded"),
+                _explain_errors(network, "to be saved and loaded"),
             ):
                 models.save(network, file := Path(folder) / "model.safetensors")
                 loaded = models.load(file)
-            before, after = (_restored(each, shape) for each in (network, loaded))
+            before, after = (_restore_random_clip(each, shape) for each in (network, loaded))
             same = before.allclose(after, atol=1 / 255, equal_nan=True)
     except VSRError as error:
         if _lacks_hardware(error):
@@ -103,7 +103,7 @@ def check_shapes(network: Network, training: Training, shapes: Iterable[Shape]) 
         longest = training.clip_length + 1
         try:
             for shape in sorted({(min(frames, longest), *size) for frames, *size in shapes}):
-                _restored(network, shape)
+                _restore_random_clip(network, shape)
         except VSRError as error:
             if not _lacks_hardware(error):
                 raise
@@ -113,7 +113,7 @@ def _fault_at_other_shapes(network: Network, training: Training) -> str | None:
     """The error message for a clip with another length than in training and odd sides, if any."""
     side = training.crop | 1
     try:
-        _restored(network, (training.clip_length + 1, side + 2, side + 4))
+        _restore_random_clip(network, (training.clip_length + 1, side + 2, side + 4))
     except VSRError as error:
         return str(error).rstrip(".")
     return None
@@ -137,12 +137,12 @@ def _step(network: Network, training: Training) -> None:
     }
     learner = task.learners[0]
     with (
-        _failing(
+        _explain_errors(
             network,
             f"in a training step on {tuple(batch['lr'].shape)}",
             "correct the network or its profile",
         ),
-        _traced(),
+        _trace_backward(),
     ):
         learner.begin(training, _device())
         learner.enable_gradients(0)
@@ -150,7 +150,7 @@ def _step(network: Network, training: Training) -> None:
             learner.update(task.loss(learner.name, batch), 0)
 
 
-def _restored(network: Network, shape: tuple[int, ...]) -> Tensor:
+def _restore_random_clip(network: Network, shape: tuple[int, ...]) -> Tensor:
     """Restore a random clip of a `Shape`, the same in every call."""
     frames, height, width = shape
     frames = network.window or max(frames, network.min_frames)
@@ -160,7 +160,7 @@ def _restored(network: Network, shape: tuple[int, ...]) -> Tensor:
         for channels in (3, *(kinds.get(name).channels for name in network.priors))
     )
     with (
-        _failing(network, f"on {frames} frames of {width}x{height}", foreign.PADDING),
+        _explain_errors(network, f"on {frames} frames of {width}x{height}", foreign.PADDING),
         torch.no_grad(),
     ):
         prepared(network, _device(), PLAIN, mirrored=False, tiled=False)
@@ -188,7 +188,7 @@ def _check_output(
 
 
 @contextmanager
-def _traced() -> Iterator[None]:
+def _trace_backward() -> Iterator[None]:
     """Add to an error of the backward pass the line of the forward pass that caused it."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
@@ -205,7 +205,7 @@ def _traced() -> Iterator[None]:
 
 
 @contextmanager
-def _failing(network: Network, when: str, remedy: str = "correct that") -> Iterator[None]:
+def _explain_errors(network: Network, when: str, remedy: str = "correct that") -> Iterator[None]:
     try:
         yield
     except Exception as error:  # foreign code raises anything

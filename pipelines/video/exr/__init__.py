@@ -155,7 +155,7 @@ def read_frame(data: bytes, name: str) -> np.ndarray:
     stored = np.stack([pixels[channel] for channel in image], -1).astype(np.float32)
     if np.isnan(stored).any():
         raise VSRError(f"{name} has pixels that are NaN: render the frame again, or replace them.")
-    linear = _placed(stored, header)
+    linear = _fit_to_display(stored, header)
     if len(image) == 4:
         alpha = np.clip(linear[..., 3:], 0, 1)
         linear = np.concatenate([linear[..., :3] / np.where(alpha > 0, alpha, 1), alpha], -1)
@@ -219,7 +219,7 @@ def _image_channels(channels: Sequence[str], name: str) -> list[str]:
     return found[layers[0]]
 
 
-def _placed(stored: np.ndarray, header: Header) -> np.ndarray:
+def _fit_to_display(stored: np.ndarray, header: Header) -> np.ndarray:
     """Fit the stored pixels to the display window, cropping them or padding them with zeros."""
     if header.data == header.display:
         return stored

@@ -309,7 +309,7 @@ def test_gradients_of_gradients() -> None:
     assert_close(second(native(plain), x), second(plain.double(), x.double()))
 
 
-def test_what_is_left_to_pytorch() -> None:
+def test_unsupported_cases_are_left_to_pytorch() -> None:
     others = [
         {"padding": 0},
         {"stride": 2},

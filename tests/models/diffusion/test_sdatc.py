@@ -147,7 +147,7 @@ def test_an_untrained_residual_leaves_the_condition_as_it_is() -> None:
     ],
     ids=["prompts", "attention", "warping"],
 )
-def test_what_is_put_in_begins_as_nothing(module: nn.Module, arguments: tuple[Any, ...]) -> None:
+def test_added_modules_start_without_effect(module: nn.Module, arguments: tuple[Any, ...]) -> None:
     features = torch.rand(3, 8, 6, 6)
     assert torch.equal(module(features, *arguments), features)
 
@@ -323,7 +323,7 @@ def test_motion_error() -> None:
         assert torch.equal(error.gradient(latents.clone()), gradient)
 
 
-def test_what_is_seen_both_ways() -> None:
+def test_the_consistency_mask_needs_flow_in_both_directions() -> None:
     ahead = torch.zeros(1, 2, 4, 8)
     ahead[:, 0] = 2
     back = -ahead

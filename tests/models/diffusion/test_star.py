@@ -257,7 +257,7 @@ def test_two_steps_are_exact_where_the_clean_latent_is_a_line() -> None:
     assert two(300, None, ratio[300]) == ratio[300]
 
 
-def test_what_is_learnt_is_nothing_for_the_exact_denoiser() -> None:
+def test_the_exact_denoiser_has_no_loss() -> None:
     network = tiny(predicts="velocity")
     torch.manual_seed(1)
     lr, truth = torch.rand(2, 3, 3, 8, 12).double(), torch.rand(2, 3, 3, 32, 48).double()

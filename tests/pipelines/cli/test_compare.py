@@ -196,7 +196,7 @@ def test_a_difference_that_reads_as_zero_is_none(
     assert (one.level == ()) == (verdict == "better")
 
 
-def test_what_is_missing_says_why(root: Path, params: Params) -> None:
+def test_a_missing_score_has_its_reason(root: Path, params: Params) -> None:
     _result(root, "bicubic", "crf25_x4", skipped={"vmaf": "ffmpeg has no libvmaf"})
     _result(
         root,

@@ -283,7 +283,9 @@ def test_transparent_videos(vsr: Vsr, tmp_path: Path, name: str, codec: str) -> 
 
 
 @pytest.mark.slow
-def test_nothing_is_overwritten(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_existing_files_are_not_overwritten(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     frames, source = put(Path("frames"), moving(2)), film(Path("film.mp4"), 3)
     put(Path("there"), moving(1))

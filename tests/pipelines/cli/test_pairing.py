@@ -141,7 +141,7 @@ def test_guessed_colours_are_said_and_can_be_set(vsr: Vsr, tmp_path: Path) -> No
     assert "did you mean 'bt709'" in error(vsr("score", *words, "--matrix", "709"))
 
 
-def test_what_a_metric_cannot_score_is_counted(vsr: Vsr, tmp_path: Path) -> None:
+def test_unscored_clips_are_counted(vsr: Vsr, tmp_path: Path) -> None:
     put(tmp_path / "clips/long", moving(3))
     put(tmp_path / "clips/single", moving(1))
     words = tmp_path / "clips", tmp_path / "clips", "--metrics", "psnr,tof_farneback,ms_ssim"

@@ -133,7 +133,7 @@ def test_each_command_takes_its_side_of_a_dataset(
     assert list(scores["clips"]) == ["00001/0266", "00002/0004"] and 25 < scores["psnr"] < 45
 
 
-def test_what_earlier_releases_read_stays_the_same(
+def test_layouts_of_earlier_releases_read_the_same(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     put(tmp_path / "frames/gt", tiny(0))

@@ -114,7 +114,7 @@ def test_frames_into_a_named_video(many: Path, tmp_path: Path) -> None:
     assert (info.frames, info.fps) == (3, 25)
 
 
-def test_nothing_is_overwritten(many: Path, tmp_path: Path) -> None:
+def test_existing_files_are_not_overwritten(many: Path, tmp_path: Path) -> None:
     clips = open_source(many)
     for target in ("out/film.mkv", "other/photos/x.png"):
         (tmp_path / target).parent.mkdir(parents=True)

@@ -254,7 +254,7 @@ def test_edited_training_of_the_first_release_is_not_kept(tmp_path):
 @pytest.mark.slow
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("release", [FIRST, SECOND])
-def test_what_git_pull_removed_is_added_back(release, tmp_path):
+def test_entries_removed_by_git_pull_are_added_back(release, tmp_path):
     root = unpack(release, tmp_path)
     own = planned(root)
     pull(root)

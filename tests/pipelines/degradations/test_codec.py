@@ -146,7 +146,7 @@ def test_same_frames_same_bytes_whatever_runs_beside(
 
 
 @pytest.mark.parametrize("step", [CRF25, MPEG4])
-def test_what_is_told_makes_it_again(
+def test_the_recorded_options_reproduce_the_frames(
     step: dict[str, Any], lr: list[np.ndarray], tmp_path: Path
 ) -> None:
     frames, info = coded(step, lr, Fraction(30000, 1001))

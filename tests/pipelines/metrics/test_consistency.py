@@ -67,7 +67,9 @@ def test_the_truth_gives_lr_again(hr: Store, lr: Store) -> None:
     assert without == replace(found, pictures={})
 
 
-def test_it_is_the_psnr_of_frames_degraded_again(hr: Store, lr: Store, tmp_path: Path) -> None:
+def test_consistency_is_the_psnr_of_frames_degraded_again(
+    hr: Store, lr: Store, tmp_path: Path
+) -> None:
     restored = [
         np.clip(picture(t, 1).astype(int) + 8 * (t % 3), 0, 255).astype(np.uint8)
         for t in range(FRAMES + 1)
@@ -105,7 +107,7 @@ def test_it_is_the_psnr_of_frames_degraded_again(hr: Store, lr: Store, tmp_path:
     )
 
 
-def test_what_no_recipe_made_is_skipped_with_the_reason() -> None:
+def test_clips_without_a_recipe_are_skipped_with_the_reason() -> None:
     why = consistency.unavailable({})
     assert why is not None and available(["psnr", "consistency"], why) == (
         ["psnr"],

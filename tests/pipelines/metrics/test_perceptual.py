@@ -227,7 +227,7 @@ def test_the_calibrations_are_the_published_ones() -> None:
         "dists_models/weights.pt": "f5e65c96230b7f6ca995691647d482237e4cab8a50c5c4a5784f219ef0748218",
     }
     assert {
-        file: weights.digest(perceptual._packaged(*file.split("/"))) for file in published
+        file: weights.digest(perceptual._torchmetrics_file(*file.split("/"))) for file in published
     } == published
 
 

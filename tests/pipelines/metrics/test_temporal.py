@@ -142,7 +142,7 @@ def test_warping_error_is_its_formula(seed: int) -> None:
 
 @given(st.integers(-7, 7), st.integers(-7, 7))
 @settings(max_examples=10, deadline=None)
-def test_nothing_is_left_of_whole_pixel_motion(dx: int, dy: int) -> None:
+def test_whole_pixel_motion_leaves_no_error(dx: int, dy: int) -> None:
     one, two = real(moving(dx, dy, 2, 30, 40))
     hidden = np.ones((30, 40), bool)
     hidden[7:-7, 7:-7] = False
@@ -152,7 +152,7 @@ def test_nothing_is_left_of_whole_pixel_motion(dx: int, dy: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED[::3])
-def test_nothing_is_left_of_a_clip_warped_by_exact_flow(name: str) -> None:
+def test_exact_flow_leaves_no_warping_error(name: str) -> None:
     """Each frame is warped from the next one by the exact flow, so only rounding to 8 bits is left,
     half a level at most.
     """

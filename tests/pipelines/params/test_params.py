@@ -434,7 +434,7 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
         ),
     ],
 )
-def test_what_does_not_fit_is_named(
+def test_invalid_params_are_named(
     tmp_path: Path, edit: Callable[[dict[str, Any]], object], message: str
 ) -> None:
     tree = choices.shipped()

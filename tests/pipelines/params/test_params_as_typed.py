@@ -52,7 +52,7 @@ def faults(load, text):
         ),
     ],
 )
-def test_what_is_not_read_as_text(load, place, line, word):
+def test_a_name_that_yaml_does_not_read_as_text_needs_quotes(load, place, line, word):
     text = yaml_editor.with_entry(STARTER, [place], line)
     number = text[: text.index(line)].count("\n") + 1
     assert faults(load, text) == [
@@ -141,7 +141,7 @@ def test_the_estimate_follows_the_length_of_a_training(tmp_path):
         ("# All", "```yaml\n# All", "remove the Markdown fence in line 1"),
     ],
 )
-def test_what_is_hard_to_see_is_named(load, old, new, said):
+def test_invisible_faults_are_named(load, old, new, said):
     assert said in faults(load, STARTER.replace(old, new, 1))[0]
 
 

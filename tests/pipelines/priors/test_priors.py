@@ -70,7 +70,7 @@ def written(folder: Path, clips: dict[str, list[Frame]], **parameters: Any) -> S
 
 
 @pytest.mark.parametrize("name", [name for name in KINDS if name != "masks"])
-def test_what_a_network_sees_is_what_was_rendered(
+def test_a_network_gets_the_rendered_buffers(
     frames: list[dict[str, np.ndarray]], name: str, tmp_path: Path
 ) -> None:
     kind = KINDS[name]

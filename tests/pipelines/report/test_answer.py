@@ -251,7 +251,7 @@ def test_methods_have_the_names_of_their_papers(cells: list[reading.Cell]) -> No
     assert titles.title(cell.model_copy(update={"network": "mine"})) == ""
 
 
-def test_nothing_is_best_of_one(params: Params, cells: list[reading.Cell]) -> None:
+def test_a_single_method_is_not_called_best(params: Params, cells: list[reading.Cell]) -> None:
     pairs = tables.tested_pairs(params)
     assert (
         answer.answers(pairs, ["bicubic"], cells)
@@ -268,7 +268,7 @@ def test_nothing_is_best_of_one(params: Params, cells: list[reading.Cell]) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("width", [80, 200])
-def test_it_fits_with_whole_names_and_only_what_was_run(
+def test_the_table_fits_with_whole_names_and_only_finished_methods(
     params: Params, cells: list[reading.Cell], width: int
 ) -> None:
     console = Console(file=io.StringIO(), width=width)

@@ -200,7 +200,7 @@ def test_a_corpus_that_neither_side_restores_is_left_out(tmp_path):
     assert "it needs buffers" in judged(tmp_path, two_corpora(corpus="mine")).why
 
 
-def test_what_is_missing_is_said(tmp_path):
+def test_a_claim_names_its_missing_scores(tmp_path):
     score(tmp_path, GAINS)
     write(tmp_path, "wide_3", [1.0, 2.0])
     assert "different clips" in judged(tmp_path, tree()).why

@@ -177,7 +177,7 @@ def test_papers_train_in_single_precision() -> None:
     )
 
 
-def test_what_began_at_random_is_no_published_recipe() -> None:
+def test_random_initial_weights_are_not_the_published_recipe() -> None:
     assert comparable(_cell(**HERE, random=("spynet",))) == (
         False,
         "its spynet was initialised at random, not with pretrained weights",

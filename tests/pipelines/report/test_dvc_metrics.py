@@ -55,7 +55,7 @@ def test_the_metrics_shown_are_those_of_the_suites_under_the_lead_protocol(
     )
 
 
-def test_what_does_not_apply_is_left_out(cells: list[Cell], tmp_path: Path) -> None:
+def test_inapplicable_cells_are_left_out(cells: list[Cell], tmp_path: Path) -> None:
     changes = {
         "applicable": False,
         "reason": "the scale differs",

@@ -185,9 +185,7 @@ def test_legends_and_rows_are_of_what_was_run(
 
 
 @pytest.mark.slow
-def test_what_stands_between_backticks_is_code(
-    params: Params, results: Path, tmp_path: Path
-) -> None:
+def test_backticks_become_code(params: Params, results: Path, tmp_path: Path) -> None:
     fabricated.change(results, "basicvsr_bi", "bi_x4", notes=["run `make <demo>` again"])
     root, _ = fabricated.page(params, results, tmp_path)
     assert "make <demo>" in {found.text for found in root.iter("code")}

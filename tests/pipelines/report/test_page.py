@@ -303,7 +303,7 @@ VISIBLE = """([kind, value]) => [...document.querySelectorAll(`main [data-${kind
     element.closest(".answer tbody") === null && element.getBoundingClientRect().width > 0).length"""
 
 
-def test_what_is_shown_can_be_chosen_and_sent(opened: Open, made: Path) -> None:
+def test_the_shown_image_can_be_chosen_and_shared(opened: Open, made: Path) -> None:
     shown = opened()
     shown.evaluate(
         'document.querySelectorAll("details").forEach((details) => { details.open = true; })'

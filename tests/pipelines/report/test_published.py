@@ -229,7 +229,7 @@ def test_known_conflicts_say_so(
     assert found and all(says in figure.doubt for figure in found)
 
 
-def test_what_is_not_stated_is_not_made_up() -> None:
+def test_unstated_conditions_of_a_figure_stay_empty() -> None:
     for figure in load():
         if figure.source == "adavsr" and figure.table == "Table 2":
             assert not figure.degradation and not figure.channel and "unstated" in figure.doubt

@@ -318,7 +318,7 @@ def test_a_killed_adaptation_starts_again_and_ends_with_the_same_bytes(
     assert (tmp_path / "marker").exists()
 
 
-def test_what_cannot_be_learnt_from(pairs: dict[str, Store]) -> None:
+def test_clips_that_cannot_be_adapted_to(pairs: dict[str, Store]) -> None:
     network, frames = lively("ada_vsr"), clip_of(pairs["second"])
     for given, drawn, words in (
         (frames[:2], {}, "has 2 frames and ada_vsr needs at least 3 to adapt: give a longer clip"),

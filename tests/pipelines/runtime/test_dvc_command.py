@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 import yaml
-from dvc.dependency.param import read_param_file
-from dvc.fs import localfs
 
 from pipelines.runtime.shortcuts.dvc_command import HEADER, with_entries
-from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 
 STAGES = """
 stages:
@@ -45,16 +41,6 @@ def dvc(folder: Path, module: str, *words: str) -> None:
     subprocess.run(
         [sys.executable, "-m", module, *words], cwd=folder, check=True, capture_output=True
     )
-
-
-def test_params_are_parsed_once_for_each_text(tmp_path: Path) -> None:
-    file, read = tmp_path / "params.yaml", []
-    with cached_params():
-        for text in ("a: 1", "a: 1", "a: 2"):
-            file.write_text(text)
-            os.utime(file, (0, 0))
-            read.append(read_param_file(localfs, str(file)))
-    assert read[0] is read[1] and read[1:] == [{"a": 1}, {"a": 2}]
 
 
 @pytest.mark.slow

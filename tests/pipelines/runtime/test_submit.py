@@ -20,7 +20,8 @@ from typing import Any
 import pytest
 
 from pipelines.runtime import job, submit
-from pipelines.runtime.submit import Submission, not_forwarded, save_lock, submission
+from pipelines.runtime.submission import Submission, not_forwarded, pack, submission
+from pipelines.runtime.submit import save_lock
 from pipelines.support.errors import VSRError
 from tests.support.project import IDENTITY, Project, clone, smallest
 from tests.support.servers import free_port
@@ -94,12 +95,12 @@ def test_the_same_work_has_the_same_key(root: Path) -> None:
     ]  # git's index is left alone
 
 
-def test_what_travels_is_checked_out_as_it_is_here(root: Path, tmp_path: Path) -> None:
+def test_the_job_checks_out_the_submitted_files(root: Path, tmp_path: Path) -> None:
     (root / "code.py").write_text("one = 2  \n")
     (root / "models/new.bin").write_bytes(bytes(range(256)))
     wanted = of(root, "bicubic")
     there = tmp_path / "there"
-    with submit._packed(wanted) as package:
+    with pack(wanted) as package:
         spec = json.loads((package / "job.json").read_text())
         assert spec["key"] == wanted.key and spec["targets"] == ["bicubic"] and spec["jobs"] == 2
         assert spec["remote"] == {"core.remote": "store", "remote.store.url": "s3://bucket/vsr"}
@@ -133,7 +134,7 @@ def test_secrets_stay_here(root: Path) -> None:
         "VSR_GPU_SHARE": "0.5",
         "MLFLOW_TRACKING_URI": "https://tracker.example.org",
     }
-    with submit._packed(wanted) as package:
+    with pack(wanted) as package:
         assert not any(b"NotToBeShown" in path.read_bytes() for path in package.iterdir())
     with pytest.raises(
         VSRError,
@@ -159,7 +160,7 @@ def test_secrets_stay_here(root: Path) -> None:
 
 
 @pytest.mark.slow
-def test_what_cannot_be_submitted_is_told(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_invalid_submission_is_explained(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     subprocess.run([sys.executable, "-m", "dvc", "remote", "remove", "store"], cwd=root, check=True)
     with pytest.raises(
         VSRError, match="there is no default DVC remote, .*`dvc remote add --default store"

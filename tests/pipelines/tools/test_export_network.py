@@ -255,7 +255,7 @@ def test_a_free_size_of_each_kind_of_network(name: str, tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_cannot_have_a_free_size(network: models.Network, reason: str, tmp_path: Path) -> None:
+def test_networks_without_a_free_size(network: models.Network, reason: str, tmp_path: Path) -> None:
     there()
     with pytest.raises(VSRError, match=f"{reason}.*: leave out --free-size"):
         export(network, tmp_path / "n.onnx", (8, 8), 1, free_size=True)

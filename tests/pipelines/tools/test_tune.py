@@ -353,7 +353,7 @@ def test_the_parent_leaves_the_gpu_to_other_processes(clip, tmp_path, monkeypatc
     monkeypatch.setattr(isolated, "call", on_cpu)
     root, sample = tmp_path / "out", open_sample(clip)
     tune._begin(root, {}, sample, workspace.Request(None, 0.5, 4, []), gpu=True)
-    models.save(models.create("bicubic"), tune._trained(root, "bicubic"))
+    models.save(models.create("bicubic"), tune._weights_file(root, "bicubic"))
     (root / "results").mkdir(exist_ok=True)
     ranking = Ranking((metrics.get("psnr"),), {"bicubic": (25.0,)})
     assert tune._preview(root, sample, ranking, 4, "cuda").tracks[0].scores

@@ -146,7 +146,7 @@ HABITS = {
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*weight_norm")
 @pytest.mark.parametrize("habit", HABITS)
-def test_what_runs_in_plain_pytorch_trains_and_restores(habit, root):
+def test_a_plain_pytorch_class_trains_and_restores(habit, root):
     write(root, **HABITS[habit])
     profile = add(root)
     with torch.device("meta"):

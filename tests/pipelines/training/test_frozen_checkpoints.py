@@ -26,7 +26,7 @@ def saved(tmp_path):
     return tmp_path / "last.pt", weights, frozen
 
 
-def test_it_is_small_and_loads_whole(saved):
+def test_a_checkpoint_omits_frozen_weights_and_loads_whole(saved):
     path, weights, _ = saved
     assert path.stat().st_size < path.with_name(checkpoints.FROZEN).stat().st_size / 20
     loaded = state.load(path)

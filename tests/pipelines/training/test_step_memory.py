@@ -59,7 +59,7 @@ def test_the_estimate_is_what_a_real_training_allocates(
 
 
 @pytest.mark.slow
-def test_what_is_counted_for_every_parameter() -> None:
+def test_bytes_counted_per_parameter() -> None:
     size = sum(
         parameter.nbytes for parameter in networks.create("safmn", **TINY["safmn"]).parameters()
     )

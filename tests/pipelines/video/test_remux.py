@@ -45,7 +45,7 @@ def test_a_video_that_differs_from_its_source_is_removed_and_its_parts_stay(
     assert [path.name for path in tmp_path.iterdir()] == ["out.mp4"]
 
 
-def test_what_the_new_container_does_not_hold_shows_before_the_work(
+def test_unsupported_tracks_are_reported_before_the_work(
     recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(

@@ -83,7 +83,7 @@ def test_equal_frames_score_high_at_every_supported_size(size: tuple[int, int]) 
     assert first == pytest.approx(97.43, abs=0.01) and others == pytest.approx([100] * 3, abs=0.01)
 
 
-def test_it_equals_ffmpegs_score_of_two_files(clip: list[np.ndarray], tmp_path: Path) -> None:
+def test_vmaf_equals_ffmpegs_score_of_two_files(clip: list[np.ndarray], tmp_path: Path) -> None:
     """ffmpeg converts RGB itself, with other rounding, and reads two files."""
     coded = compressed(clip, 30)
     for name, frames in (("restored", coded), ("truth", clip)):

@@ -176,7 +176,7 @@ def test_a_stage_that_dvc_cannot_identify(root: Path) -> None:
         lineage.stage("degrade@one-x2", root)
 
 
-def test_what_was_edited_since_a_stage_began_is_told(root: Path) -> None:
+def test_files_edited_during_a_stage_are_named(root: Path) -> None:
     (root / "hr_one").write_text("one")
     begun = lineage.stage("degrade@one-x2", root)
     lineage.verify(begun)
@@ -300,7 +300,7 @@ def test_a_second_command_waits_and_says_for_whom(root: Path) -> None:
 
 
 @pytest.mark.slow
-def test_what_a_remote_has_is_taken_from_it(
+def test_finished_stages_are_pulled_from_the_remote(
     root: Path, tmp_path_factory: pytest.TempPathFactory, capsys: pytest.CaptureFixture[str]
 ) -> None:
     dvc(root, "remote", "add", "--default", "store", str(tmp_path_factory.mktemp("remote")))
@@ -461,7 +461,7 @@ def test_a_method_by_its_name_is_tested_where_a_suite_shows_it() -> None:
         assert stages_by_method(graph, suites) == {"first": [*made, *tested]}
 
 
-def test_nothing_runs_beside_a_measurement() -> None:
+def test_a_measurement_runs_alone() -> None:
     both = ["measure@first", "train@second", "measure@second", "score@first-x2"]
     assert _startable(both, [], 3) == ["train@second", "score@first-x2"]  # the others first
     assert _startable(both, ["train@third"], 2) == ["train@second"]
@@ -610,6 +610,6 @@ def test_a_lock_that_is_being_written_does_not_matter(root: Path) -> None:
     )
     key = lineage.stage("degrade@one-x2", root).run_key
     for part in (whole[: len(whole) // 2], "schema: '2.0'\nstages: ["):
-        lineage._defined.cache_clear()
+        lineage._load_stage.cache_clear()
         (root / "dvc.lock").write_text(part)
         assert lineage.stage("degrade@one-x2", root).run_key == key

@@ -24,7 +24,7 @@ from pipelines import metrics, params
 from pipelines.restoring import devices
 from pipelines.runtime import doctor, placement
 from pipelines.runtime.dvc import repro
-from pipelines.runtime.ray import cluster, devices_used, gpus, pool, trainer
+from pipelines.runtime.ray import cluster, devices_used, gpus, pool, sizing, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import cuda
 from pipelines.support.errors import VSRError
@@ -88,19 +88,17 @@ def groups(state: str) -> list[Any]:
 @pytest.mark.slow
 @without_gpu
 def test_a_cluster_whose_gpu_comes_late(
-    head: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    caplog, head: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One test, because starting nodes takes most of its time."""
-    said: list[str] = []
     monkeypatch.setenv("VSR_GPUS", "2")
     monkeypatch.setenv("VSR_GPU_WAIT", "1")
     with pytest.raises(
         VSRError, match="^no node with a GPU joined the Ray cluster within 1 s: see `ray status`"
     ):
-        trainer.run(dict, schedule(), name="early", storage=tmp_path, say=said.append)  # type: ignore[arg-type]
-    assert said == ["waiting for nodes with GPUs: the cluster has 0 of 2, 1 s left"] and not groups(
-        "PENDING"
-    )
+        trainer.run(dict, schedule(), name="early", storage=tmp_path)  # type: ignore[arg-type]
+    assert "0 of 2" in caplog.messages[-1]
+    assert not groups("PENDING")
 
     def autoscale(line: str) -> None:
         """Add the node once its demand is known to Ray."""
@@ -108,14 +106,15 @@ def test_a_cluster_whose_gpu_comes_late(
         head.add_node(num_cpus=64, num_gpus=1)
 
     monkeypatch.setenv("VSR_GPU_WAIT", "600")
-    assert trainer.Workers.from_environment(1, autoscale) == trainer.Workers(
-        1, 64, True
-    )  # one sample needs one GPU
+    with monkeypatch.context() as patch:
+        patch.setattr(gpus.log, "warning", autoscale)
+        # One sample needs one GPU.
+        assert trainer.Workers.from_environment(1) == trainer.Workers(1, 64, True)
     assert not groups("PENDING") and not groups("CREATED")
 
     monkeypatch.setenv("VSR_GPU_WAIT", "0")
-    workers = trainer.Workers.from_environment(4, said.append)
-    assert said[-1] == "the cluster has 1 of the 2 GPUs that are wanted: continuing with 1"
+    workers = trainer.Workers.from_environment(4)
+    assert "1 of the 2 GPUs" in caplog.messages[-1]
     assert (workers.count, workers.remaining(4).count) == (2, 1)
     with gpus.reserve_gpus(2) as reserved:
         while not reserved():
@@ -127,7 +126,7 @@ def test_a_cluster_whose_gpu_comes_late(
     for metric, wanted in ("ssim", ("cpu", 0)), ("lpips_alex", ("cuda", 1)):
         with placement.choose_placement(None, tmp_path, runs_network(["psnr", metric])) as place:
             assert (place.device, place.gpus) == wanted
-    assert [pool.pool_size(1000, share) for share in (0, 1)] == [65, 1]
+    assert [sizing.pool_size(1000, share) for share in (0, 1)] == [65, 1]
     assert devices_used.of(tmp_path) == "cpu+cuda"
 
     unusable = "declares a GPU to Ray, but PyTorch finds none there"
@@ -143,18 +142,15 @@ def test_a_cluster_whose_gpu_comes_late(
         )
 
 
-def test_a_local_cluster_waits_for_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_local_cluster_waits_for_no_node(caplog, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VSR_GPUS", "2")
     listed(monkeypatch, {"CPU": 4}, labels={gpus.LOCAL: "1"})
     with pytest.raises(VSRError, match="^VSR_GPUS is 2, but this machine has no GPU"):
         cluster.gpu_share()
     listed(monkeypatch, {"CPU": 4, "GPU": 1}, labels={gpus.LOCAL: "1"})
     monkeypatch.setattr(cuda, "usable", lambda: True)
-    said: list[str] = []
-    assert (
-        trainer.Workers.from_environment(8, said.append).remaining(8) == trainer.Workers(1, 4, True)
-        and len(said) == 1
-    )
+    assert trainer.Workers.from_environment(8).remaining(8) == trainer.Workers(1, 4, True)
+    assert len(caplog.messages) == 1
 
 
 def test_a_training_grows_into_the_gpus_that_it_has_reserved(
@@ -169,7 +165,7 @@ def test_a_training_grows_into_the_gpus_that_it_has_reserved(
 def test_a_pool_asks_for_the_gpus_that_are_wanted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VSR_GPUS", "8")
     monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 12, "GPU": 1})
-    assert [pool.pool_size(100, share) for share in (1, 0.5, 0)] == [8, 16, 12]
+    assert [sizing.pool_size(100, share) for share in (1, 0.5, 0)] == [8, 16, 12]
 
 
 def test_the_cpu_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -194,14 +190,14 @@ def test_only_short_recipes_train_on_a_cpu_unasked(monkeypatch: pytest.MonkeyPat
     recipes += [("small", start.training) for start in loaded.starts.values() if start.training]
     for name, recipe in recipes:
         if name.startswith("small") or name in ("fine_tuned", "frozen"):
-            assert not trainer.workers_for(recipe, print).gpu
+            assert not trainer.workers_for(recipe).gpu
         elif name in ("published", "vimeo"):
             with pytest.raises(
                 VSRError, match="is meant for GPUs, and the cluster has none: set VSR_GPUS"
             ):
-                trainer.workers_for(recipe, print)
+                trainer.workers_for(recipe)
     monkeypatch.setenv("VSR_GPUS", "0")
-    assert not any(trainer.workers_for(recipe, print).gpu for _, recipe in recipes)
+    assert not any(trainer.workers_for(recipe).gpu for _, recipe in recipes)
 
 
 def test_which_metrics_and_methods_run_a_network(tmp_path: Path) -> None:
@@ -298,7 +294,7 @@ def test_four_trainings_of_eight_workers_fill_32_gpus_without_a_flag(head, monke
     jobs = repro._room(loaded, trainings)
     monkeypatch.setenv("VSR_PARALLEL_STAGES", str(jobs))
     started = repro._startable(list(trainings), [], jobs)
-    workers = [trainer.workers_for(trainings[stage], print) for stage in started]
+    workers = [trainer.workers_for(trainings[stage]) for stage in started]
     assert workers == [trainer.Workers(8, 8, True)] * 4
     groups = [
         ray.util.placement_group([{"CPU": each.cpus, "GPU": 1}] * each.count) for each in workers

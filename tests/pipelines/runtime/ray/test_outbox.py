@@ -130,7 +130,7 @@ class Deaf:
         self.heard.append((kind, step, what))
 
 
-def test_what_waits_is_sent_first_and_silence_is_not_asked_often(
+def test_stored_metrics_are_sent_first_and_retries_are_spaced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = [1000.0]

@@ -391,12 +391,11 @@ def test_an_error_that_repeats_itself_is_not_taken_for_an_outage(cluster, tmp_pa
     assert sum("resuming" in line for line in said) == 1
 
 
-def test_more_workers_than_samples_are_not_used(monkeypatch):
+def test_more_workers_than_samples_are_not_used(caplog, monkeypatch):
     monkeypatch.setattr(ray, "nodes", lambda: [{"Alive": True, "Resources": {"CPU": 64, "GPU": 8}}])
     monkeypatch.setenv("VSR_TRAIN_WORKERS", "8")
-    said = []
-    assert trainer.Workers.from_environment(2, said.append).count == 2
-    assert said == ["VSR_TRAIN_WORKERS is 8, but the batch size is 2: using 2"]
+    assert trainer.Workers.from_environment(2).count == 2
+    assert caplog.messages == ["VSR_TRAIN_WORKERS is 8, but the batch size is 2: using 2"]
 
 
 def test_checkpoints_follow_the_clock_between_validations(tmp_path, monkeypatch):

@@ -295,7 +295,7 @@ def found(clip: list[np.ndarray], tmp_path_factory: pytest.TempPathFactory) -> D
 
 
 @pytest.mark.slow
-def test_what_is_said(found: Diagnosis) -> None:
+def test_the_diagnosis_as_json_and_text(found: Diagnosis) -> None:
     said = json.loads(json.dumps(found.as_json(), allow_nan=False))
     assert (said["codec"], said["fps"], said["variable_rate"], said["size"], said["frames"]) == (
         "h264",

@@ -189,15 +189,15 @@ def restore_on_a_node_with_a_small_gpu():
     """Run `vsr` with this program's arguments, on a head without a GPU and a node with one."""
     from benchmarks.support.nodes import one_core_nodes
     from pipelines import cli
-    from pipelines.runtime.ray import pool
+    from pipelines.runtime.ray import pool, pool_actor
     from pipelines.runtime.ray.ordered import Workers
 
-    class Actor(pool._Actor):
+    class Actor(pool.Actor):
         def started(self):
-            pool.device_here = lambda: "cuda"
+            pool_actor.device_here = lambda: "cuda"
             return super().started()
 
-    chain, pool._Actor, measure.TRIAL = Workers.chain, Actor, 16
+    chain, pool.Actor, measure.TRIAL = Workers.chain, Actor, 16
     Workers.chain = lambda self, tasks: chain(
         self, (partial(on_a_small_gpu, task, 300) for task in tasks)
     )
@@ -375,7 +375,7 @@ def threads_on_a_node_with_gpus():
     def threads(driver):
         from models.native import routine
 
-        pool._Actor(None, None, driver, 1)
+        pool.Actor(None, None, driver, 1)
         return routine.threads()
 
     with one_core_nodes(1) as nodes:

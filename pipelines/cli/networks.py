@@ -23,8 +23,10 @@ Scale = Annotated[
     ),
 ]
 
-
 log = logging.getLogger(__name__)
+
+_LARGE = 3_000_000
+"""The parameters above which a training step can take minutes and many gigabytes on a CPU."""
 
 
 def card(
@@ -47,7 +49,8 @@ def card(
 
     These are its parameters and its multiply-accumulate operations per frame, counted as in papers.
     With --profile, the memory of a training step is estimated too. A network of your own is first
-    taken through a training step, a save, a load and a test frame.
+    taken through a training step, a save, a load and a test frame. With more than three million
+    parameters, that needs a --profile with a training.
     """
     from models.common.registry import is_foreign
     from pipelines import networks, params
@@ -62,20 +65,8 @@ def card(
         )
     network = networks.restorer(networks.create(method, **recipe.arguments))
     size = sized(network, scale, None)((height, width))
-    if (
-        is_foreign(network)
-        and network.state_dict()
-        and not network.frozen
-        and (recipe.training or not profile)
-    ):
-        from pipelines.support import notes
-        from pipelines.training.preflight import rehearsal
-
-        log.log(
-            level, "trying a training step of %s; --profile without a `training` skips that", method
-        )
-        training = recipe.training or rehearsal.any_recipe(network, (frames, height, width))
-        notes.show(rehearsal.rehearse(networks.duplicate(network), training))
+    if is_foreign(network) and (recipe.training or not profile):
+        _rehearse(network, recipe, (frames, height, width), level)
     if is_foreign(network):
         log.log(level, "counting the operations of %s", method)
     counts = cost(network, height, width, frames, size)
@@ -94,6 +85,22 @@ def card(
     print(f"  GMAC without deformable convolution {counts['gmacs_without_deform']:.1f}")
     for line in lines:
         print(line)
+
+
+def _rehearse(network: Network, recipe: Profile, clip: tuple[int, int, int], level: int) -> None:
+    """Try a user's network in a training step; a large one only if the profile has a training."""
+    from pipelines import networks
+    from pipelines.support import notes
+    from pipelines.training.preflight import rehearsal
+
+    if not network.state_dict() or network.frozen:
+        return
+    if not recipe.training and sum(each.numel() for each in network.parameters()) > _LARGE:
+        advice = "%s is large, so no training step is tried; --profile with a `training` tries one"
+        return log.log(level, advice, network.name)
+    log.log(level, "trying a training step of %s", network.name)
+    training = recipe.training or rehearsal.any_recipe(network, clip)
+    notes.show(rehearsal.rehearse(networks.duplicate(network), training))
 
 
 def _step_memory(network: Network, recipe: Profile) -> tuple[dict[str, int], list[str]]:

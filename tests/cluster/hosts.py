@@ -6,12 +6,14 @@ They are network namespaces on one switch, which has no link to anything else. M
 from __future__ import annotations
 
 import os
+import re
 import shutil
-import signal
 import subprocess
 import tempfile
 from contextlib import contextmanager, suppress
 from pathlib import Path
+
+import psutil
 
 NAMES = ("head", "worker1", "worker2", "laptop", "services")
 ADDRESSES = {name: f"10.77.0.{number}" for number, name in enumerate(NAMES, 1)}
@@ -91,11 +93,24 @@ class Hosts:
         """Set a host's port of the switch `up` or `down`."""
         ip("-n", self.space("switch"), "link", "set", "dev", name, state)
 
+    def processes(self, name):
+        pids = {*map(int, ip("netns", "pids", self.space(name)).split())}
+        return [process for process in psutil.process_iter() if process.pid in pids]
+
+    def memory(self, name):
+        """The bytes that a host's processes hold, without the files that Linux merely caches."""
+        total = 0
+        for process in self.processes(name):
+            with suppress(OSError):
+                text = Path(f"/proc/{process.pid}/smaps_rollup").read_text()
+                total += sum(map(int, re.findall(r"Pss_(?:Anon|Shmem): +(\d+)", text)))
+        return 1024 * total
+
     def kill(self, name):
-        while pids := ip("netns", "pids", self.space(name)).split():
-            for pid in pids:
-                with suppress(ProcessLookupError):
-                    os.kill(int(pid), signal.SIGKILL)
+        while processes := self.processes(name):
+            for process in processes:
+                with suppress(psutil.NoSuchProcess):
+                    process.kill()
 
     def start(self, name, *command, cwd="home"):
         """Start a command on a host. The process's `log` is the file with its output."""

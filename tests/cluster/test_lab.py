@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import time
+from functools import partial
 
 import cv2
 import pytest
@@ -19,6 +20,8 @@ from tests.support.project import IDENTITY, ROOT, recall_analyses, smallest
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
 STUDY = "home/study"
+PROGRESS = "head/home/vsr-jobs/*/.vsr/work/*/progress.log"
+CHECKPOINT = "head/home/vsr-jobs/*/.vsr/work/*/last.pt"
 
 
 @pytest.fixture
@@ -151,12 +154,33 @@ def wait_until(condition, job):
 def test_a_worker_that_is_lost_at_the_start_does_not_stall_the_training(lab):
     prepare_pans(lab)
     job = lab.hosts.start("laptop", "vsr", "submit", "train@basicvsr_bi", cwd=STUDY)
-    wait_until(
-        lambda: any(lab.hosts.folder.glob("head/home/vsr-jobs/*/.vsr/work/*/progress.log")), job
-    )
+    wait_until(lambda: any(lab.hosts.folder.glob(PROGRESS)), job)
     lab.hosts.cable("worker2", "down")
+    lost = time.monotonic()
+    wait_until(lambda: any(lab.hosts.folder.glob(CHECKPOINT)), job)
+    print(f"the first checkpoint came {time.monotonic() - lost:.0f} s after the loss")
     assert job.wait() == 0, job.log.read_text()
     assert "train@basicvsr_bi" in stages(job.log.read_text(), "done")
+
+
+@pytest.mark.long
+def test_a_checkpoint_and_a_resume_pass_through_the_head_in_chunks(lab):
+    lab.hosts.environment["VSR_CHECKPOINT_SECONDS"] = "3600"
+    prepare_pans(lab, partial(own_network, ballast=500_000_000))  # 2 GB
+    job = lab.hosts.start("laptop", "vsr", "submit", "train@basicvsr_bi", cwd=STUDY)
+    wait_until(lambda: any(lab.hosts.folder.glob(PROGRESS)), job)
+    used = []
+
+    def watch(condition):
+        wait_until(lambda: used.append(lab.hosts.memory("head")) or condition(), job)
+
+    watch(lambda: any(lab.hosts.folder.glob(CHECKPOINT)))
+    for process in lab.hosts.processes("worker2"):
+        if "RayTrainWorker" in " ".join(process.cmdline()):
+            process.kill()
+    watch(lambda: "step 4/4" in job.log.read_text().partition("resuming at step 2")[2])
+    print(f"the head's memory grew from {used[0] / 1e9:.2f} to {max(used) / 1e9:.2f} GB")
+    assert max(used) - used[0] < 1e9
 
 
 def with_priors_and_a_claim(tree):
@@ -195,7 +219,7 @@ def test_a_study_of_real_footage_survives_outages(shared_data, shared_weights, l
     root = prepare(lab, {"kind": "videos", "splits": {"camel": "test"}}, with_priors_and_a_claim)
     job = lab.hosts.start("laptop", "vsr", "submit", cwd=STUDY)
 
-    wait_until(lambda: any(lab.hosts.folder.glob("head/home/vsr-jobs/*/.vsr/work/*/last.pt")), job)
+    wait_until(lambda: any(lab.hosts.folder.glob(CHECKPOINT)), job)
     lab.hosts.cable("worker2", "down")
     wait_until(lambda: "with 1 instead of 2 workers" in job.log.read_text(), job)
     lab.s3.kill()

@@ -92,6 +92,15 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     return stage, loaded
 
 
+def check_data(*paths: str) -> None:
+    """Check and repair inputs below `data/` that a stage reads before `begin`, which checks all.
+
+    Raises:
+        VSRError: a file is damaged, and there is no other copy.
+    """
+    integrity.check_inputs(ROOT, (f"data/{path}" for path in paths))
+
+
 def end(stage: lineage.Stage) -> None:
     """Finish a stage: check that its inputs did not change, and delete its work folder.
 

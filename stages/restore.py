@@ -15,7 +15,7 @@ from pipelines.results import DEFERRED, Restored
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from stages.common import ROOT, begin, data, end, main
+from stages.common import ROOT, begin, check_data, data, end, main
 
 
 def run(arguments: Namespace) -> None:
@@ -26,6 +26,7 @@ def run(arguments: Namespace) -> None:
     cell = name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
     loaded = params.load()
     out = data("restored", *cell)
+    check_data(f"trained/{name}", f"hr/{corpus}", f"lr/{corpus}/{degradation}", f"guides/{name}")
     # Half of all pairs end here. They have no work to resume, so they skip the run key, which takes
     # DVC a second to compute.
     if not (about := _about(loaded, *cell)).applicable:

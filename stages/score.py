@@ -8,12 +8,13 @@ from collections.abc import Sequence
 from pipelines import results
 from pipelines.clips.store import Store
 from pipelines.runtime.tracking.ahead import importing_ahead
-from stages.common import ROOT, data, main
+from stages.common import ROOT, check_data, data, main
 
 
 def run(arguments: Namespace) -> None:
     """Write a method's scores on a pair to `results/<method>/<corpus>/<degradation>`."""
     cell = arguments.method, arguments.corpus, arguments.degradation
+    check_data("/".join(["restored", *cell]))
     about = results.Restored.model_validate(Store(data("restored", *cell)).about)
     if not about.applicable:  # nothing to resume or log: skip the run key and the slow imports
         results.write(ROOT.joinpath("results", *cell), results.Result(**about.model_dump()), [], {})

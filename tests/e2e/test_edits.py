@@ -16,6 +16,7 @@ import vsr as api
 from pipelines.clips.store import Store
 from pipelines.runtime.dvc import freshness, lockfile
 from pipelines.runtime.dvc.cache import md5_of
+from pipelines.training import saved_network
 from tests.support import damage
 from tests.support.project import IDENTITY, workspace
 
@@ -220,7 +221,9 @@ def test_an_own_metric_is_computed_alone_and_is_a_dependency(project):
 
 
 def test_damaged_inputs_are_repaired_before_they_change_a_result(project):
-    before, files = project.locked(), [SHARD, "data/trained/net/model.safetensors"]
+    before = project.locked()
+    files = [SHARD, "data/hr/own/manifest.parquet", "data/guides/net/own/bi_x4.json"]
+    files += [f"data/trained/net/{name}" for name in (saved_network.WEIGHTS, saved_network.RECORD)]
     for file in files:
         damage.zero(project.root / file)
     said = project.run("dvc", "repro", "-sf", "restore@net-own-bi_x4", "score@net-own-bi_x4")

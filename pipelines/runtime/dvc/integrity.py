@@ -84,7 +84,8 @@ def check_inputs(root: Path, inputs: Iterable[str]) -> None:
     for path in (root / name for name in inputs if name.startswith(("data/", "results"))):
         for file in files_below(path) if path.is_dir() else [path]:
             md5 = None if file.suffix == ".arrow" else _remembered_md5(root, file)
-            if md5 and not has_md5(file, md5) and not repair(root, file):
+            whole = not md5 or checks.passes(f"{file} {md5}", partial(has_md5, file, md5))
+            if not whole and not repair(root, file):
                 raise VSRError(f"{file} is damaged: {checks.REMEDY}")
 
 

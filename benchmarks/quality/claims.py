@@ -20,9 +20,9 @@ import pandas as pd
 from benchmarks.quality.diagnose import head, row
 from pipelines import params, results
 from pipelines.params import controls
-from pipelines.report.analysis import claims, overview, tables
-from pipelines.report.render import forest
-from pipelines.report.render.claims import markdown
+from pipelines.report.analysis import claims, facts, overview, tables
+from pipelines.report.render import forest, formats
+from pipelines.report.render.claims import legend
 from pipelines.runtime.dvc import freshness
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
@@ -154,8 +154,22 @@ def kept() -> list[claims.Finding]:
 
 
 def table(found: Sequence[claims.Finding]) -> str:
-    """The manual's table. Its footnotes omit the usual seeds and clips, which the page states."""
-    return markdown(found).replace(" 3 seeds; 16 clips of vid4 and scenes under", " under")
+    """The manual's table. The page states the metrics, seeds and clips."""
+    rows = []
+    notes: dict[str, int] = {}
+    for finding in found:
+        claim, _, *cells, verdict = map(formats.escape, finding.cells())
+        if caveats := ". ".join(finding.caveats):
+            verdict += f"{finding.mark} <sup>{notes.setdefault(caveats, len(notes) + 1)}</sup>"
+        else:
+            verdict += finding.mark
+        gmacs = finding.gmacs
+        costs = "/".join(map(facts.human, gmacs)) if gmacs and gmacs[0] != gmacs[1] else ""
+        size = f"{finding.parameters:,}", f"{finding.steps:,}", finding.claim.degradation
+        rows.append([claim, *cells, verdict, *size, costs])
+    header = "claim", *claims.COLUMNS[2:], "parameters", "steps", "degradation", "GMAC/control's"
+    footer = [*legend(found), *(f"<sup>{n}</sup> {formats.escape(t)}." for t, n in notes.items())]
+    return "\n".join([formats.grid(header, rows), *(f"{line}<br>" for line in footer), ""])
 
 
 def _print_by_corpus(file: Path) -> None:

@@ -122,11 +122,17 @@ class Finding:
             sentences.append(
                 f"A frame of {self.corpora[0]} takes {ours} GMAC, against the control's {control}"
             )
+        return ". ".join([*sentences, *self.caveats]) + "."
+
+    @property
+    def caveats(self) -> list[str]:
+        """What limits the verdict besides its size, as sentences without their full stops."""
+        sentences = []
         if self.verdict == NEGLIGIBLE:
             sentences.append(f"The margin is {self.claim.margin:g} {self.metric.unit}".rstrip())
         if self.seeds == 1:
             sentences.append("With one seed, the interval covers only the clips")
-        if self.effect.clips < statistics.FEWEST:
+        if self.effect and self.effect.clips < statistics.FEWEST:
             sentences.append(f"Significance takes at least {statistics.FEWEST} clips")
         if self.drifts:
             sentences.append(
@@ -135,7 +141,7 @@ class Finding:
             )
         if self.claim.note:
             sentences.append(self.claim.note.rstrip("."))
-        return ". ".join(sentences) + "."
+        return sentences
 
     def cells(self) -> tuple[str, ...]:
         """The texts of a table row with the `COLUMNS`."""

@@ -206,7 +206,8 @@ def _train_on_cluster(
             continue
         if is_start_timeout(failure):
             say(
-                f"waiting for {'GPUs' if workers.gpu else 'cores'} for {running.count} workers; `ray status` shows what is in use"
+                f"waiting for {'GPUs' if workers.gpu else 'cores'} for {running.count} "
+                f"worker{'s' * (running.count > 1)}; `ray status` shows what is in use"
             )
             running = workers.remaining(schedule.batch)
             if workers.gpu or config["checkpoint"].exists():  # it grows again at a checkpoint

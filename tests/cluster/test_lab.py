@@ -169,6 +169,10 @@ def test_a_checkpoint_and_a_resume_pass_through_the_head_in_chunks(lab):
     prepare_pans(lab, partial(own_network, ballast=500_000_000))  # 2 GB
     job = lab.hosts.start("laptop", "vsr", "submit", "train@basicvsr_bi", cwd=STUDY)
     wait_until(lambda: any(lab.hosts.folder.glob(PROGRESS)), job)
+    before_training = lab.hosts.memory("head")
+    (progress,) = lab.hosts.folder.glob(PROGRESS)
+    wait_until(lambda: "step" in progress.read_text(), job)
+    assert not [*progress.parent.glob("*last.pt*")]
     used = []
 
     def watch(condition):
@@ -179,7 +183,7 @@ def test_a_checkpoint_and_a_resume_pass_through_the_head_in_chunks(lab):
         if "RayTrainWorker" in " ".join(process.cmdline()):
             process.kill()
     watch(lambda: "step 4/4" in job.log.read_text().partition("resuming at step 2")[2])
-    print(f"the head's memory grew from {used[0] / 1e9:.2f} to {max(used) / 1e9:.2f} GB")
+    print(f"the head's bytes: {before_training:,}, {used[0]:,} in training, {max(used):,} at most")
     assert max(used) - used[0] < 1e9
 
 

@@ -93,7 +93,7 @@ def restore_command(clip: Path, sample: Sample, root: Path, scale: int) -> str:
         if clip.suffix.lower() in (".mp4", ".mov", ".mkv")
         else ".mkv"
     )
-    paths = (clip, Path(f"{sample.whole.name}_restore_sample{suffix}"), root / BEST)
+    paths = (clip, Path(f"{sample.whole.name}_restored{suffix}"), root / BEST)
     source, destination, best = (
         f"./{path}" if str(path).startswith("-") else str(path) for path in paths
     )

@@ -17,7 +17,7 @@ import ray
 
 from pipelines.clips.storage import writer as writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.runtime.ray import pool, shard_assembly, store_builder
+from pipelines.runtime.ray import pool, shard_assembly, sizing, store_builder
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import progress
 from pipelines.support.errors import VSRError
@@ -107,7 +107,7 @@ def test_workers_share_the_cores_that_are_surely_free(
     )
     monkeypatch.setattr(ray, "available_resources", lambda: {"CPU": free})
     monkeypatch.setenv("VSR_PARALLEL_STAGES", str(stages))
-    assert pool._cores_each(workers) == cores
+    assert sizing.cores_per_worker(workers) == cores
 
 
 class Convolving:

@@ -207,7 +207,7 @@ def test_the_clip_restored_by_the_first_methods(
         recipe, hr, degradation="", clip="", count=3, size=hr[0].shape[:2], fps=1
     )
     assert (
-        trial._measured("truth", hr, trial.InMemory(list(lr)), found, 4).consistency
+        trial._score_crop("truth", hr, trial.InMemory(list(lr)), found, 4).consistency
         == 100
         > bicubic.consistency
         > 30

@@ -257,7 +257,7 @@ def lose_a_node(folder):
         raylet = psutil.Process(second.all_processes["raylet"][0].process.pid)
         with subprocess.Popen([*command, "--window", "20"], cwd=folder) as run:
             beside = {}
-            while run.poll() is None and "_Actor.stream" not in str(list(beside.values())):
+            while run.poll() is None and "Actor.stream" not in str(list(beside.values())):
                 time.sleep(0.05)
                 beside = descendants(psutil.Process.cmdline, raylet.pid)
             for process in raylet, *beside:

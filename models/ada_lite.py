@@ -1,7 +1,9 @@
 """Ada-VSR with Lite as its spatial network, with trained weights.
 
 Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021.
-`docs/systems.md` lists the differences from the paper.
+
+New frames are blends of their neighbours, warped along DIS flow. Meta-training is short and first-
+order, and its inner loop (3 steps of SGD) is not the one that adapts to a clip (20 steps of Adam).
 """
 
 from __future__ import annotations

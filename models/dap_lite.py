@@ -1,7 +1,10 @@
 """DAP's deformable attention pyramid on one direction of Lite: online, with trained weights.
 
 Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attention Pyramid", WACV
-2023, Sec. 3. `docs/systems.md` lists the differences from the paper.
+2023, Sec. 3.
+
+Three levels of Lucas-Kanade align Lite's HR estimate, and DAP's offsets refine each level. The
+option `offsets: false` removes Lucas-Kanade too, so it is not a control for DAP.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
 """Dynamic context-guided upsampling on Lite, for any scale, with trained weights.
 
 Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024.
-`docs/systems.md` lists the differences from the paper.
+
+Lite is told the scale, and is trained from ×1.4 to ×4.3, which gives its quality at any scale. DCGU
+(16 channels, 9 neighbours) only corrects Lite's resampled frame, whereas in the paper it is the
+upsampler.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
 """RDG on one direction of Lite, for rendered frames, with trained weights.
 
 Source: Zheng et al., "Efficient Video Super-Resolution for Real-time Rendering with Decoupled
-G-buffer Guidance", CVPR 2025. `docs/systems.md` lists the differences from the paper.
+G-buffer Guidance", CVPR 2025.
+
+Lite's trunk follows the motion vectors, and RDG-S refines its features. The option `zeroed` removes
+the motion vectors too, so it is not a control for RDG.
 """
 
 from __future__ import annotations

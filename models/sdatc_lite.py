@@ -1,7 +1,11 @@
 """SDATC with Lite as its distortion control module, for compressed video, with trained weights.
 
 Source: "Spatial Degradation-Aware and Temporal Consistent Diffusion Model for Compressed Video
-Super-Resolution", arXiv:2502.07381. `docs/systems.md` lists the differences from the paper.
+Super-Resolution", arXiv:2502.07381.
+
+There is no pretrained diffusion model, text or AdaIN. A frozen Lite restores the clip, and the
+latents are its luma detail. Two sampling steps predict a residual, trained with the loss `texture`.
+It has prompts, STAM and motion guidance, with a skip connection for CFW.
 """
 
 from __future__ import annotations

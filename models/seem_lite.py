@@ -1,7 +1,9 @@
 """Lite with SEEM before and after the residual blocks of both directions, with trained weights.
 
 Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Sec. 3.5.
-`docs/systems.md` lists the differences from the paper.
+
+Only SEEM's modules are trained, on a frozen Lite. The paper's gain needs full fine-tuning; with a
+frozen backbone, its Table 2 has +0.004 dB.
 """
 
 from __future__ import annotations

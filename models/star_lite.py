@@ -1,7 +1,10 @@
 """STAR's denoiser on the frames of Lite, for real-world video, with trained weights.
 
 Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World
-Video Super-Resolution", arXiv:2501.02976. `docs/systems.md` lists the differences from the paper.
+Video Super-Resolution", arXiv:2501.02976.
+
+It works like `sdatc_lite`, without a pretrained model or text, and has STAR's video U-Net,
+ControlNet, LIEM and frequency loss. Its weights file is rounded to float16.
 """
 
 from __future__ import annotations

@@ -98,19 +98,17 @@ class Schemas:
 
     def sections(self, page: str) -> Iterator[str]:
         """The paragraphs of all schemas on a page."""
-        explained: dict[type, str] = {}
         for name in (name for name, its in self._page_of.items() if its == page):
             schema = self._own(name)
             yield f"## {name}"
             if "properties" not in schema:
                 yield f"One of: {self._type(schema, page)}."
                 continue
-            own = _ancestors(self._classes[name])
-            places = {each: explained.setdefault(each, name) for each in own if each.__doc__}
-            yield from (inspect.cleandoc(each.__doc__) for each in places if places[each] == name)
-            for other in sorted({*places.values()} - {name}):
-                yield f"[{other}](#{other.lower()}) explains the keys that both have."
-            meanings = {key: text for each in own[::-1] for key, text in _attributes(each).items()}
+            own = self._classes[name]
+            if own.__doc__:
+                yield inspect.cleandoc(own.__doc__)
+            bases = (each for each in own.__mro__[::-1] if issubclass(each, Strict))
+            meanings = {key: text for each in bases for key, text in _attributes(each).items()}
             yield table(
                 ("key", "value", "default", "meaning"),
                 (
@@ -157,19 +155,6 @@ def _subclasses(base: type[BaseModel]) -> Iterator[type[BaseModel]]:
     for each in base.__subclasses__():
         yield each
         yield from _subclasses(each)
-
-
-def _ancestors(schema: type[BaseModel]) -> list[type[BaseModel]]:
-    """A schema, and those of its bases that add keys and may explain them."""
-    bases = (each for each in schema.__mro__[1:] if issubclass(each, Strict))
-    return [
-        schema,
-        *(
-            each
-            for each in bases
-            if vars(each).get("__annotations__", {}).keys() & each.model_fields.keys() - {"op"}
-        ),
-    ]
 
 
 def _attributes(owner: type) -> dict[str, str]:

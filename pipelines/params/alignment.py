@@ -20,20 +20,18 @@ class Offset(Strict):
 
 
 class Aligned(Strict):
-    """How clips from another tool, or supplied with a corpus, align with the ground truth.
-
-    They must have the length and shape of the ground truth, unless `frames` says that they begin
-    with its `first` frame or lie in its `middle`, and `size` that they share its `centre` or its
-    `top_left` corner, or are to be `resized`. `offset` is counted from there, and `offsets`
-    overrides it for single clips. `matrix` and `range` apply to videos without such tags. See
-    docs/external.md.
-    """
+    """How clips from another tool, or supplied with a corpus, align with the ground truth."""
 
     frames: Literal["first", "middle"] | None = optional()
+    """Allows another length: the clips begin with the ground truth, or lie in its middle."""
     size: Literal["centre", "top_left", "resized"] | None = optional()
+    """Allows another size: the clips share this point with the ground truth, or are resized."""
     offset: Offset | None = optional()
+    """Counted from where `frames` and `size` put the clips."""
     offsets: dict[str, Offset] | None = optional()
+    """Overrides `offset` for single clips."""
     matrix: Literal["bt601", "bt709", "bt2020"] | None = optional()
+    """For videos without such a tag, as is `range`."""
     range: Literal["limited", "full"] | None = optional()
 
     def offset_of(self, clip: str) -> tuple[int, int, int]:

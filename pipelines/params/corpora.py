@@ -39,16 +39,14 @@ class Rendered(Strict):
 
 
 class Described(Strict):
-    """`prompt` describes the clips, for text-guided networks."""
+    """The keys of every corpus."""
 
     prompt: str | None = None
+    """Describes the clips, for text-guided networks."""
 
 
 class Embedded(Described):
-    """A synthetic corpus that is generated from a seed (`pipelines/synthetic`).
-
-    `clips` is the number of clips per split.
-    """
+    """A synthetic corpus that is generated from a seed (`pipelines/synthetic`)."""
 
     source: str
     seed: Seed
@@ -56,6 +54,7 @@ class Embedded(Described):
     width: Annotated[int, Field(ge=32)]
     frames: Annotated[int, Field(ge=2)]
     clips: Annotated[dict[Split, PositiveInt], Field(min_length=1)]
+    """The number of clips per split."""
 
 
 class Parallax(Embedded):

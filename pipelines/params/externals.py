@@ -24,7 +24,7 @@ class External(Aligned):
     the workspace, gets the LR clip as `frames` or, with `input: video`, as a lossless video, and is
     stopped after `timeout` seconds, by default an hour.
 
-    The keys of `Aligned` say how the results align with the ground truth. See docs/external.md.
+    See docs/external.md.
     """
 
     method: Literal["external"] | None = None

@@ -28,21 +28,21 @@ sets another."""
 
 
 class Schedule(Learning):
-    """The length, batches, precision and seed of a training run, with its optimiser settings.
-
-    `crop` is the side length of an LR patch in pixels, `clip_length` its number of frames, and
-    `batch` the number of patches per step over all workers. The `precision` `torch_default` is that of
-    BasicSR and mmagic: float32, except that convolutions round their inputs to TF32 on a GPU that
-    has it. `tf32` needs such a GPU, and rounds those of matrix products too. `bfloat16` and
-    `float16` use autocast in the forward pass, the latter with loss scaling.
-    """
+    """The length, batches, precision and seed of a training run, with its optimiser settings."""
 
     iterations: PositiveInt
     """The number of training steps."""
     batch: PositiveInt
+    """The number of patches per step, over all workers."""
     crop: PositiveInt
+    """The side of an LR patch in pixels."""
     clip_length: PositiveInt
+    """Its number of frames."""
     precision: Precision
+    """`torch_default` is that of BasicSR and mmagic: float32, except that convolutions round their
+    inputs to TF32 on a GPU that has it. `tf32` needs such a GPU, and rounds those of matrix
+    products too. `bfloat16` and `float16` use autocast in the forward pass, the latter with loss
+    scaling."""
     validate_every: PositiveInt
     """The steps between validations. Each writes a checkpoint that `--weights` can load."""
     seed: Seed
@@ -299,14 +299,12 @@ class MethodProfile(Strict):
 
 
 class GivenWeights(Strict):
-    """Optional pretrained `weights`: the name of published weights, or a file path (`is_path`).
-
-    A file needs its `sha256`, at least the first 8 digits, so that every result is tied to the
-    file's content.
-    """
+    """Optional pretrained weights."""
 
     weights: str | None = None
+    """The name of published weights, or a path, which has a `/` or begins with `.` or `~`."""
     sha256: Annotated[str, Field(pattern="^[0-9a-f]{8,64}$")] | None = None
+    """At least the first 8 digits of a file's checksum, which ties every result to its content."""
 
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:

@@ -33,22 +33,20 @@ class Period(Strict):
 
 
 class Learning(Strict):
-    """The optimiser and learning-rate schedule of one network.
-
-    The learning rate falls from `rate` to `final_rate` along a cosine. With `periods` it restarts
-    at each, and their iterations must sum to those of the training. `clip_gradients` is the maximum
-    norm of the gradient, null for no clipping. `ema` is the decay of the exponential moving average
-    of the weights, which is validated and saved; null for none. During the first `warmup`
-    iterations, the learning rate is multiplied by a factor that rises linearly to 1.
-    """
+    """The optimiser and learning-rate schedule of one network."""
 
     optimiser: Optimiser
     rate: PositiveFloat
+    """The learning rate, which falls to `final_rate` along a cosine."""
     final_rate: Annotated[float, Field(ge=0)]
     periods: Annotated[list[Period], Field(min_length=1)] | None = None
+    """The cosine restarts at each. Their iterations must sum to those of the training."""
     warmup: PositiveInt | None = optional()
+    """The first iterations, in which a factor on the learning rate rises linearly to 1."""
     clip_gradients: PositiveFloat | None
+    """The maximum norm of the gradient; null for no clipping."""
     ema: Annotated[float, Field(gt=0, lt=1)] | None
+    """The decay of a moving average of the weights, which is validated and saved; null for none."""
 
     def check_periods(self, iterations: int) -> None:
         """Check that the periods of the schedule, if any, add up to `iterations`.
@@ -81,13 +79,11 @@ class Weighted(Strict):
 
 
 class OutputLoss(Weighted):
-    """A loss between the ground truth and the restored frames.
-
-    `of` names another output of the network to use instead. For smaller outputs, the ground truth
-    is downscaled by area averaging.
-    """
+    """A loss between the ground truth and the restored frames."""
 
     of: str | None = None
+    """Another output of the network, in place of the restored frames. For a smaller one, the ground
+    truth is downscaled by area averaging."""
 
 
 class Charbonnier(OutputLoss):
@@ -193,6 +189,7 @@ class Losses(Strict):
     """The loss of a training: the sum of these terms."""
 
     losses: Annotated[list[Loss], Field(min_length=1)]
+    """The terms of the loss, which are multiplied by their `weight` and summed."""
 
     @model_validator(mode="after")
     def _one_discriminator(self) -> Losses:

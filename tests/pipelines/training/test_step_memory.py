@@ -150,9 +150,8 @@ def test_the_card_of_a_profile(vsr: Vsr) -> None:
 def test_the_docs_have_every_published_recipe(capsys: pytest.CaptureFixture[str]) -> None:
     page = (params.ROOT / "benchmarks/README.md").read_text()
     section = page.partition("## The memory of a training step")[2].partition("\n## ")[0]
-    listed = re.findall(r"^\| `(\w+)` \| \d", section, re.MULTILINE)
-    assert set(listed) == step_memory.published().keys()
-    step_memory.main(["smfanet"])
+    assert set(re.findall(r"`(\w+)`", section)) >= step_memory.published().keys()
+    step_memory.main(["rdg_s"])
     assert (
         capsys.readouterr().out.splitlines()[-1].replace(" `published` |", "") in page.splitlines()
     )

@@ -259,6 +259,10 @@ class Timing(Record):
     @property
     def place(self) -> str:
         """The hardware and settings of the measurement as text."""
+        return self.setting(passes=True)
+
+    def setting(self, passes: bool) -> str:
+        """Like `place`, with the length of a pass only if `passes`: it differs between networks."""
         if self.device == "external":
             return (
                 f"{self.hardware}, external command including its start-up, "
@@ -267,8 +271,9 @@ class Timing(Record):
         threads = f"{self.threads} thread{'' if self.threads == 1 else 's'}"
         busy = ", while other work ran" if self.frames is None or self.disturbed else ""
         return (
-            f"{self.hardware or self.device}, {threads}, {self.precision}, "
-            f"passes of {self.window}{busy}{', without priors' * self.without_priors}"
+            f"{self.hardware or self.device}, {threads}, {self.precision}"
+            f"{f', passes of {self.window}' * passes}{busy}"
+            f"{', without priors' * self.without_priors}"
             f"{', plain PyTorch' * bool(self.engine)}"
             f"{', before release 0.8 and perhaps with native kernels' * self.may_be_native}"
         )

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from statistics import fmean
 from types import MappingProxyType
 
-from rich.console import Group, RenderableType
+from rich.console import Group
 from rich.text import Text
 
 from pipelines.params import Params
@@ -487,7 +487,7 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
                 *(write(chosen.cell) for _, write in costs),
             )
     machines = sorted(
-        {ranking.best.cell.timing.place for ranking in found if ranking.best.cell.timing}
+        {timing.setting(passes=False) for each in found if (timing := each.best.cell.timing)}
     )
     legend = (
         f"±: {LEVEL:.0%} confidence interval over the clips. Significant: "
@@ -514,15 +514,17 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
         for caveat in tables.caveats_of(entry.cell)
     )
     corpus = f" on {corpora.pop()}" if len(corpora) == 1 else ""
-    lines: list[RenderableType] = [
+    names = "; ".join(f"{key}: {title}" for key, title in titled.items())
+    # Only the legend follows the table, which so stays on the last screen.
+    notes = [
+        Text(line)
+        for text in (names, " ".join(caveats), *undecided[:1])
+        for line in textwrap.wrap(text, width)
+    ]
+    return Group(
+        *notes,
+        *[Text()] * bool(notes),
         Text(f"Which method is best{corpus}", style="bold"),
         table,
         *map(Text, textwrap.wrap(legend, width)),
-        *(Text(line) for text in undecided[:1] for line in textwrap.wrap(text, width)),
-        *map(Text, textwrap.wrap(" ".join(caveats), width)),
-        *map(
-            Text,
-            textwrap.wrap("; ".join(f"{key}: {title}" for key, title in titled.items()), width),
-        ),
-    ]
-    return Group(*lines)
+    )

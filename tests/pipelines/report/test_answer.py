@@ -122,7 +122,8 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     )
     console = Console(file=io.StringIO(), width=80)
     console.print(answer.terminal([one], 80))
-    rows = [line.split() for line in console.file.getvalue().splitlines()]  # type: ignore[attr-defined]
+    table = console.file.getvalue().partition("Which method is best")[2]
+    rows = [line.split() for line in table.splitlines()]
     assert rows[3][:3] == ["significant", "basicvsr_bi", "23.00"]
     assert rows[4] == ["not", "significant", "basicvsr_plusplus_metasr"]
     near = replace(one, ranked=one.ranked[:1] + one.ranked[2:3] * 6)
@@ -131,12 +132,26 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     )
 
 
+def test_the_legend_names_a_machine_once_and_alone_follows_the_table(params, cells):
+    def with_passes(found, window):
+        timing = found.best.cell.timing.model_copy(update={"window": window})
+        best = replace(found.best, cell=found.best.cell.model_copy(update={"timing": timing}))
+        return replace(found, ranked=(best, *found.ranked[1:]))
+
+    (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
+    console = Console(file=io.StringIO(), width=400)
+    console.print(answer.terminal([with_passes(one, 5), with_passes(one, 30)], 400))
+    legend = console.file.getvalue().splitlines()[-1]
+    assert legend.startswith("±:")
+    assert legend.count(one.best.cell.timing.precision) == 1
+
+
 def test_long_names_wrap_and_leave_the_figures_whole(params, cells):
     (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
     one = replace(one, ranked=(replace(one.best, method="Q" * 70), one.second))
     console = Console(file=io.StringIO(), width=80)
     console.print(answer.terminal([one], 80))
-    table = console.file.getvalue().partition("±:")[0]
+    table = console.file.getvalue().partition("Which method is best")[2].partition("±:")[0]
     assert "…" not in table and table.count("Q") == 70
     assert f"{one.best.value:.2f}" in table and answer.gained(one.metric, one.best.gain) in table
 

@@ -168,7 +168,9 @@ def test_an_answer_of_small_networks_says_so_first(tmp_path):
         [cell(), cell(20, method="bicubic", network="bicubic", profile="published")],
         console,
     )
-    assert console.export_text().startswith("Which method is best on vid4")
+    shown = console.export_text()
+    assert "Which method is best on vid4" in shown
+    assert "small networks" not in shown
 
 
 def test_the_study_has_every_pretrained_network():

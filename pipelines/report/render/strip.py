@@ -53,7 +53,7 @@ def draw(
         image = store.frame(clip, frame)
         score = cell.lead.clips[clip].metrics.get(metric.name)
         text = "" if score is None else f"{metric.write(score)} {metric.unit}".strip()
-        tiles[f"{textwrap.fill(cell.method, 20)}\n{text}"] = image
+        tiles[f"{_wrap_name(cell.method)}\n{text}"] = image
     whole = next(iter(tiles.values()))
     height, width = whole.shape[:2]
     hr = Store(root / "data" / "hr" / first.corpus)
@@ -80,6 +80,11 @@ def draw(
         files,
         f"{place}. Scores are the clip's {metric.label} by protocol {first.lead_protocol}.",
     )
+
+
+def _wrap_name(name: str) -> str:
+    """Break a method's name into lines that fit under a crop, after underscores where possible."""
+    return textwrap.fill(name.replace("_", "_ "), 22).replace("_ ", "_")
 
 
 def _figure(

@@ -201,3 +201,8 @@ def test_a_perceptual_metric_leads_its_suite_and_disagrees(cells):
     worst = min(cells, key=lambda cell: cell.lead.metrics["psnr"]).method
     assert answer.by_metric(params, cells)[0][0].recommended.method == worst
     assert f"DISTS prefers {worst}" in answer.disagreements(params, cells)[0]
+
+
+def test_a_long_name_in_a_figure_breaks_after_an_underscore():
+    assert strip._wrap_name("realesr_animevideo_v3") == "realesr_animevideo_\nv3"
+    assert strip._wrap_name("lite_clean") == "lite_clean"

@@ -48,7 +48,7 @@ def edit(project, old="", new=""):
 
 
 @pytest.fixture(scope="module")
-def project(tmp_path_factory):
+def project(tmp_path_factory, empty):
     folder = tmp_path_factory.mktemp("cells")
     for row, clip in enumerate("ab"):
         (folder / "clips" / clip).mkdir(parents=True)
@@ -59,6 +59,8 @@ def project(tmp_path_factory):
     at(folder).run("vsr", "init", "mine")
     project = at(folder / "mine")
     recall_analyses(project.root)
+    shutil.copy(empty, project.root)
+    (project.root / "recipes/methods.yaml").write_text("bicubic: {published: {}}")
     edit(project)  # replaces all of params.yaml
     project.said = project.run("dvc", "repro")
     return project

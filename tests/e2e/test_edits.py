@@ -70,6 +70,8 @@ class Tiny(Network):
             raise ValueError("no luck")
         return nn.functional.pixel_shuffle(self.layer(clip.flatten(0, 1)), 4).unflatten(0, clip.shape[:2])
 """
+BI_X4 = {"recipes/degradations.yaml": "bi_x4: [{op: bicubic, scale: 4}]"}
+"""In place of the shipped recipes, which DVC would parse for every stage."""
 SHARD = "data/hr/own/clips-00000.arrow"
 
 
@@ -112,9 +114,12 @@ def in_suite(store):
 
 
 @pytest.fixture(scope="module")
-def project(tmp_path_factory):
+def project(tmp_path_factory, empty):
     files = {"params.yaml": PARAMS, "recipes/methods.yaml": RECIPES, "networks/tiny.py": NETWORK}
-    project = workspace(tmp_path_factory.mktemp("edits") / "ws", files | {"kernel.txt": "1"})
+    project = workspace(
+        tmp_path_factory.mktemp("edits") / "ws", files | BI_X4 | {"kernel.txt": "1"}
+    )
+    shutil.copy(empty, project.root)
     for name in "bcd":
         add_clip(project.root, name)
     project.run("vsr", "repro", "bicubic", "score@net-own-bi_x4")

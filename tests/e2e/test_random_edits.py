@@ -13,7 +13,7 @@ import yaml
 
 from pipelines import results
 from pipelines.runtime.dvc import freshness
-from tests.e2e.test_edits import NETWORK, PARAMS, RECIPES, add_clip
+from tests.e2e.test_edits import BI_X4, NETWORK, PARAMS, RECIPES, add_clip
 from tests.support.project import IDENTITY, workspace
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
@@ -77,7 +77,7 @@ def build(tmp_path_factory, empty):
 
     @cache
     def built(*states):
-        files = {"kernel.txt": "1", "recipes/degradations.yaml": "bi_x4: [{op: bicubic, scale: 4}]"}
+        files = BI_X4 | {"kernel.txt": "1"}
         project = workspace(tmp_path_factory.mktemp("new") / "ws", files)
         project.environment["VSR_IN_PROCESS"] = "1"
         shutil.copy(empty, project.root)

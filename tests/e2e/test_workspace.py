@@ -5,6 +5,7 @@ own, the report.
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -42,6 +43,7 @@ class Mine(Network):
         return (F.interpolate(frames, scale_factor=4) + 0.01 * F.pixel_shuffle(self.last(frames), 4)).unflatten(0, clip.shape[:2])
 '''
 PROFILE = """
+safmn: {published: {}}
 mine:
   small:
     training: {initial: default, iterations: 4, batch: 1, crop: 8, clip_length: 2, rate: 1.0e-3, final_rate: 0, precision: float32,
@@ -92,7 +94,7 @@ def at(folder, installed):
 
 
 @pytest.fixture(scope="module")
-def workspace(installed, tmp_path_factory):
+def workspace(installed, empty, tmp_path_factory):
     """In a folder that had files before, among them packages named like those of this project."""
     root = tmp_path_factory.mktemp("home") / "my study"
     for package in ("models", "stages", "pipelines"):
@@ -106,8 +108,8 @@ def workspace(installed, tmp_path_factory):
     assert "with the study starter" in at(root.parent, installed).run("vsr", "init", root.name)
     (root / "params.yaml").write_text(PARAMS)
     (root / "networks/mine.py").write_text(NETWORK)
-    with (root / "recipes/methods.yaml").open("a") as methods:
-        methods.write(PROFILE)
+    (root / "recipes/methods.yaml").write_text(PROFILE)
+    shutil.copy(empty, root)
     project = at(root, installed)
     project.run("vsr", "repro", "--jobs", "2")
     return project
@@ -185,7 +187,9 @@ def test_a_claim_is_checked_and_judged(workspace):
         path.write_text(text)
         assert "differ in their seeds" in workspace.run("dvc", "repro", status=255)
         path.write_text(text.replace("metric: psnr}", "metric: psnr, subject: seeds}"))
-        assert "1 claim: 1 not significant." in workspace.run("vsr", "repro", "luck")
+        assert "1 claim: 1 not significant." in workspace.run(
+            "vsr", "repro", "luck", VSR_IN_PROCESS="1"
+        )
         path.write_text(text.replace("metric: psnr}", "metric: psnr, subject: seeds, note: Mine}"))
         output = workspace.run("dvc", "repro")
     finally:

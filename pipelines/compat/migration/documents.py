@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+import yaml
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.representer import RoundTripRepresenter
@@ -86,6 +87,8 @@ def with_shipped(text: str, shipped: str) -> str:
 
     Existing entries keep their values.
     """
+    if _has_all(text, shipped):
+        return text
     ours, theirs = load(text), load(shipped)
     anchors = {part.anchor.value for part in parts(ours)} - {None}
     for part in parts(theirs):
@@ -110,6 +113,19 @@ def with_shipped(text: str, shipped: str) -> str:
                 _adopt(ours[name], entry, profile)
             changed = True
     return dump(ours) if changed else text
+
+
+def _has_all(text: str, shipped: str) -> bool:
+    """Whether `text` surely has all names and profiles of `shipped`. This is quick, unlike `load`."""
+    try:
+        ours, theirs = (yaml.load(each, yaml.CSafeLoader) for each in (text, shipped))
+        return theirs.keys() <= ours.keys() and all(
+            entry.keys() <= ours[name].keys()
+            for name, entry in theirs.items()
+            if isinstance(entry, dict)
+        )
+    except (yaml.YAMLError, AttributeError):  # ruamel.yaml accepts more, or names the fault
+        return False
 
 
 def comments(text: str) -> list[str]:

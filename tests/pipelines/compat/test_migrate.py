@@ -88,7 +88,8 @@ def planned(root: Path) -> params.Params:
 
 
 @pytest.mark.slow
-def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path):
+def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path, empty):
+    shutil.copy(empty, tmp_path)
     root = unpack(SECOND, tmp_path)
     edit(root / "dvc.yaml", "\nstages:\n", "\nstages:\n  upload: # my stage\n    cmd: echo\n\n")
     edit(root / PARAMS, "preset: medium", "preset: fast")
@@ -129,7 +130,8 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["ec9a12a", "655a035", "b7dab1b"])
-def test_later_releases_retrain_nothing_and_resume(release, tmp_path):
+def test_later_releases_retrain_nothing_and_resume(release, tmp_path, empty):
+    shutil.copy(empty, tmp_path)
     root = unpack(release, tmp_path)
     for file in (root / "dvc.yaml", root / "dvc.lock"):  # as in a clone of the release
         file.write_text(file.read_text().replace(checkout.SAFE, checkout.PLAIN))

@@ -408,7 +408,7 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     assert listed == [[again, "SUCCEEDED"], [name, "FAILED"]]
 
     lock = (project.root / "dvc.lock").read_bytes()
-    said = project.run("dvc", "repro", "--pull", DEGRADE)
+    said = project.share_forks().run("dvc", "repro", "--pull", DEGRADE)
     assert "Running stage" not in said and (project.root / "dvc.lock").read_bytes() == lock
     assert (project.root / "data/lr/parallax/bi_x4").is_dir()
     assert "Running stage 'adopt@bicubic'" in project.run("dvc", "repro", "--pull", "adopt@bicubic")

@@ -15,6 +15,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 import skimage.data
+import yaml
 from PIL import Image
 
 import models
@@ -72,7 +73,7 @@ def _only_shipped_weights(monkeypatch, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
+def test_from_a_clip_to_its_best_network_with_an_interruption(clip, empty, tmp_path):
     command, root = [VSR, "tune", clip, "out", "--minutes", "0.03"], tmp_path / "out"
     command += ["--weights", "lite_clean"]  # has never seen compression, so that tuning must gain
     environment = {
@@ -81,9 +82,13 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
         if name not in ("MLFLOW_TRACKING_URI", "RAY_ADDRESS", "OMP_NUM_THREADS")
     } | {"VSR_WORKERS": "1"}
     environment |= forking.variables()
-    fewer_clips = f"import {workspace.__name__} as w, pipelines.cli as c; w._HELD_OUT = 3; c.main()"
+    smaller = (  # three clips and one candidate; other tests cover their choice
+        f"import {workspace.__name__} as w, pipelines.cli as c; w._HELD_OUT = 3\n"
+        f"import {candidates.__name__} as k; choose = k.choose\n"
+        "k.choose = lambda *words: (choose(*words)[0][:1], []); c.main()"
+    )
     with subprocess.Popen(
-        [sys.executable, "-c", fewer_clips, *command[1:]],
+        [sys.executable, "-c", smaller, *command[1:]],
         cwd=tmp_path,
         env=environment,
         stderr=subprocess.PIPE,
@@ -93,11 +98,12 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
         next(line for line in first.stderr if line.startswith("[ingest@clean] done"))
         first.send_signal(signal.SIGINT)
         assert "run the same command again" in first.stderr.read() and first.wait() == 130
-    text = (root / "recipes/methods.yaml").read_text()
-    methods = yaml_editor.values_of(text)  # the same steps on a machine of any speed
-    methods["lite"]["tuned"]["training"] |= {"iterations": 30, "validate_every": 15}
-    recipes = yaml_editor.with_values(text, methods).encode()
+    methods = yaml_editor.values_of((root / "recipes/methods.yaml").read_text())
+    lite = {name: methods["lite"][name] for name in ("tuned", "lite_clean")}
+    lite["tuned"]["training"] |= {"iterations": 30, "validate_every": 30}  # on any machine
+    recipes = yaml.safe_dump({"bicubic": methods["bicubic"], "lite": lite}).encode()
     (root / "recipes/methods.yaml").write_bytes(recipes)
+    shutil.copy(empty, root)
 
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert done.returncode == 0 and "[ingest@clean]" not in done.stderr, done.stderr
@@ -105,7 +111,7 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
     psnr = {cell.method: cell.lead.metrics["psnr"] for cell in results.load(root / "results")}
     best = max(psnr, key=psnr.get)
     assert (
-        psnr.keys() == {"tuned", "lite_video_v2", "lite_blind", "lite_clean", "bicubic"}
+        psnr.keys() == {"tuned", "lite_clean", "bicubic"}
         and f"{best} is best by PSNR" in done.stdout
     )
     assert (root / "best.safetensors").read_bytes() == (

@@ -152,6 +152,5 @@ def test_the_docs_have_every_published_recipe(capsys: pytest.CaptureFixture[str]
     section = page.partition("## The memory of a training step")[2].partition("\n## ")[0]
     assert set(re.findall(r"`(\w+)`", section)) >= step_memory.published().keys()
     step_memory.main(["rdg_s"])
-    assert (
-        capsys.readouterr().out.splitlines()[-1].replace(" `published` |", "") in page.splitlines()
-    )
+    (row,) = (line for line in capsys.readouterr().out.splitlines() if "`published`" in line)
+    assert re.sub(r" [^|]*`published`[^|]*\|", "", row) in page.splitlines()

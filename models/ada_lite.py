@@ -2,8 +2,9 @@
 
 Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021.
 
-New frames are blends of their neighbours, warped along DIS flow. Meta-training is short and first-
-order, and its inner loop (3 steps of SGD) is not the one that adapts to a clip (20 steps of Adam).
+New frames are blends of their neighbours, warped along DIS flow. Meta-training is short and
+first-order, and its inner loop (3 steps of SGD) is not the one that adapts to a clip (20 steps of
+Adam).
 """
 
 from __future__ import annotations

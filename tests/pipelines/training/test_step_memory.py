@@ -150,7 +150,9 @@ def test_the_card_of_a_profile(vsr: Vsr) -> None:
 def test_the_docs_have_every_published_recipe(capsys: pytest.CaptureFixture[str]) -> None:
     page = (params.ROOT / "benchmarks/README.md").read_text()
     section = page.partition("## The memory of a training step")[2].partition("\n## ")[0]
-    assert set(re.findall(r"`(\w+)`", section)) >= step_memory.published().keys()
+    fitting = re.findall(r"`(\w+)`", section.partition("fits 24 GB for")[2].partition(".")[0])
+    listed = re.findall(r"^\| `(\w+)` \| \d", section, re.MULTILINE)
+    assert sorted(fitting + listed) == sorted(step_memory.published())
     step_memory.main(["rdg_s"])
     (row,) = (line for line in capsys.readouterr().out.splitlines() if "`published`" in line)
     assert re.sub(r" [^|]*`published`[^|]*\|", "", row) in page.splitlines()

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from tests.cluster.hosts import ADDRESSES
 from tests.support.project import ROOT, install, wheel
+from tests.support.servers import ray_agent_ports
 
 HEAD, SERVICES = ADDRESSES["head"], ADDRESSES["services"]
 S3, MLFLOW = f"http://{SERVICES}:8333", f"http://{SERVICES}:5000"
@@ -90,7 +91,8 @@ class Lab:
         self.wait_for(5000, server)
 
     def start_ray(self):
-        start = "ray", "start", "--disable-usage-stats", "--object-store-memory=500000000"
+        start = ["ray", "start", "--disable-usage-stats", "--object-store-memory=500000000"]
+        start += ray_agent_ports()
         self.hosts.run(
             "head",
             *start,

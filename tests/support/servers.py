@@ -1,4 +1,4 @@
-"""MLflow servers for tests."""
+"""Ports and MLflow servers for tests."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from pathlib import Path
 import requests
 
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
+_GIVEN = set()
+"""Ports that `free_port` returned, and that their servers may not have bound yet."""
 
 
 def free_port() -> int:
@@ -28,8 +30,19 @@ def free_port() -> int:
     while True:
         port = random.SystemRandom().randrange(20000, max(first, 21000))
         with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)):
+            if port not in _GIVEN and probe.connect_ex(("127.0.0.1", port)):
+                _GIVEN.add(port)
                 return port
+
+
+def ray_agent_ports() -> list[str]:
+    """Options of `ray start` with which a node survives a slow start on a busy machine.
+
+    A raylet aborts if an agent takes more than 15 s to report a port that it chose itself:
+    https://github.com/ray-project/ray/issues/65983.
+    """
+    names = "dashboard-agent-grpc", "dashboard-agent-listen", "metrics-export", "runtime-env-agent"
+    return [f"--{name}-port={free_port()}" for name in names]
 
 
 def wait_for_mlflow(process: subprocess.Popen, address: str, log: Path) -> None:

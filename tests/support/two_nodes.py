@@ -6,18 +6,18 @@ from __future__ import annotations
 
 import os
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 import psutil
 
 from pipelines.runtime.processes import descendants
+from tests.support.servers import free_port, ray_agent_ports
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CODE = [REPOSITORY / name for name in ("models", "pipelines", "stages")]
@@ -41,13 +41,8 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
     """
     ray = shutil.which("ray", path=f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}")
     assert ray
-    with (
-        tempfile.TemporaryDirectory(prefix="vsr") as folder,
-        socket.socket() as free,
-    ):  # a socket's path has to be short
-        free.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{free.getsockname()[1]}"
-        free.close()
+    with tempfile.TemporaryDirectory(prefix="vsr") as folder:  # a socket's path has to be short
+        address = f"127.0.0.1:{free_port()}"
         environment = {
             key: value
             for key, value in os.environ.items()
@@ -55,10 +50,13 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
         }
         environment |= {
             "RAY_AUTH_MODE": "disabled",
+            "RAY_agent_register_timeout_ms": "120000",
+            "PYTHONUNBUFFERED": "1",  # for `_wait_for_node`
             "RAY_memory_monitor_refresh_ms": "0",
             "RAY_DISABLE_DOCKER_CPU_WARNING": "1",
         }
         common = ["--disable-usage-stats", "--block", "--object-store-memory", str(2**28)]
+        common += ["--min-worker-port=0", "--max-worker-port=0"]  # not one range for both nodes
         started: list[subprocess.Popen[bytes]] = []
 
         def start(name: str, *command: str) -> None:
@@ -76,6 +74,7 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
                         start_new_session=True,
                     )
                 )
+            _wait_for_node(started[-1], Path(log.name))
 
         head = [
             ray,
@@ -89,10 +88,10 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
             folder,
         ]
         second = [ray, "start", "--address", address, "--num-cpus", str(cpus[1]), *common]
+        second += ray_agent_ports()
         hide = " && ".join(f"mount -t tmpfs none '{path}'" for path in (*CODE, hidden))
         try:
-            start("head", *head, "--include-dashboard", "false", *common)
-            _wait_for_node(started[0], Path(folder, "head.log"))
+            start("head", *head, "--include-dashboard", "false", *common, *ray_agent_ports())
             start("second", "unshare", "-m", "sh", "-c", f"{hide} && exec {' '.join(second)}")
             yield {
                 "RAY_ADDRESS": address,
@@ -113,11 +112,10 @@ def _kill(process: subprocess.Popen[bytes]) -> None:
 
 
 def _wait_for_node(process: subprocess.Popen[bytes], log: Path) -> None:
-    """Wait until `ray start` has its raylet. The head's port answers earlier, too soon to join."""
+    """Wait until `ray start` has registered its node. The head's port answers before that."""
     deadline = time.monotonic() + 120
     while process.poll() is None and time.monotonic() < deadline:
-        with suppress(psutil.NoSuchProcess):
-            if any(child.name() == "raylet" for child in psutil.Process(process.pid).children()):
-                return
+        if "Ray runtime started" in log.read_text():
+            return
         time.sleep(0.1)
     raise AssertionError(log.read_text())

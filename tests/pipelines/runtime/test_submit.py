@@ -24,7 +24,7 @@ from pipelines.runtime.submission import Submission, not_forwarded, pack, submis
 from pipelines.runtime.submit import save_lock
 from pipelines.support.errors import VSRError
 from tests.support.project import IDENTITY, Project, clone, smallest
-from tests.support.servers import free_port
+from tests.support.servers import free_port, ray_agent_ports
 
 DEGRADE = "degrade@parallax-bi_x4"
 SECRETS = {"AWS_ACCESS_KEY_ID": "idNotToBeShown", "AWS_SECRET_ACCESS_KEY": "keyNotToBeShown"}
@@ -284,7 +284,7 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     folder = tmp_path_factory.mktemp("head")
     (folder / "token").write_text(secrets.token_hex(32))
     client = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN_PATH": str(folder / "token")}
-    port, dashboard, agent, rpc, metrics, remote = (str(free_port()) for _ in range(6))
+    port, dashboard, remote = (free_port() for _ in range(3))
     environment = {
         key: value
         for key, value in os.environ.items()
@@ -308,11 +308,7 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
         ports = [
             f"--port={port}",
             f"--dashboard-port={dashboard}",
-            f"--dashboard-agent-listen-port={agent}",
-        ]
-        ports += [
-            f"--dashboard-agent-grpc-port={rpc}",
-            f"--metrics-export-port={metrics}",
+            *ray_agent_ports(),
             f"--ray-client-server-port={remote}",
         ]
         process = subprocess.Popen(

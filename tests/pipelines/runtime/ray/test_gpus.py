@@ -26,6 +26,7 @@ from pipelines.runtime import doctor, placement
 from pipelines.runtime.dvc import repro
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, sizing, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
+from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.support import cuda
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
@@ -54,16 +55,17 @@ def head(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     """A cluster whose only node has one core."""
     monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)
     monkeypatch.setenv("RAY_enable_worker_prestart", "0")  # one process per declared core
-    nodes = Cluster(
-        head_node_args={"num_cpus": 1, "num_gpus": 0, "include_dashboard": False},
-        initialize_head=True,
-    )
-    try:
-        ray.init(address=nodes.address, log_to_driver=False)
-        yield nodes
-    finally:
-        ray.shutdown()
-        nodes.shutdown()
+    with local_ray():  # a raylet aborts if its metrics agent starts slowly
+        nodes = Cluster(
+            head_node_args={"num_cpus": 1, "num_gpus": 0, "include_dashboard": False},
+            initialize_head=True,
+        )
+        try:
+            ray.init(address=nodes.address, log_to_driver=False)
+            yield nodes
+        finally:
+            ray.shutdown()
+            nodes.shutdown()
 
 
 def listed(

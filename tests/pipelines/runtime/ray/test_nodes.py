@@ -8,7 +8,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -56,15 +55,6 @@ class Busy:
     def is_there(self) -> None: ...
 
 
-@contextmanager
-def both_nodes() -> Iterator[None]:
-    """A connection to the cluster when its second node is there."""
-    with connect():
-        while len(ray.nodes()) < 2:
-            time.sleep(0.1)
-        yield
-
-
 def driven(drive: Callable[[Path], None], folder: Path, environment: dict[str, str]) -> str:
     """Call a function of this module in a process with this environment; gives what it prints."""
     command = [
@@ -83,7 +73,7 @@ def driven(drive: Callable[[Path], None], folder: Path, environment: dict[str, s
 def drive(folder: Path) -> None:
     """Degrade on the second node, then train on both; the driver of a stage."""
     hr = Store(folder / "hr")
-    with both_nodes():
+    with connect():
         here = ray.util.scheduling_strategies.NodeAffinitySchedulingStrategy(
             driver.Driver.this().node, soft=False
         )
@@ -151,7 +141,7 @@ class Deserted(Line):
 def lose_a_node(folder: Path) -> None:
     """Train on both nodes; the driver of a stage."""
     ray.cloudpickle.register_pickle_by_value(sys.modules[Line.__module__])
-    with both_nodes():
+    with connect():
         build = partial(make, folder, kind=Deserted, second=int(os.environ["SECOND"]))
         trainer.run(
             build, SCHEDULE, name="line", storage=folder, workers=trainer.Workers(2, 1, False)

@@ -148,51 +148,23 @@ class SDATC(GuidedSampler, Network):
         tile: int = 512,
     ) -> None:
         super().__init__()
-        if stage not in STAGES:
-            raise ValueError(unknown_name(f"value of stage of {self.name}", str(stage), STAGES))
-        if predicts not in PREDICTIONS:
-            raise ValueError(
-                unknown_name(f"value of predicts of {self.name}", str(predicts), PREDICTIONS)
-            )
-        for module in modules:
-            if module not in MODULES:
-                raise ValueError(
-                    unknown_name(f"value in modules of {self.name}", str(module), MODULES)
-                )
-        for part in [pretrained] if isinstance(pretrained, str) else pretrained:
-            if part not in PRETRAINED:
-                raise ValueError(
-                    unknown_name(f"value in pretrained of {self.name}", str(part), PRETRAINED)
-                )
-        if "unet" in pretrained and predicts == "residual":
-            raise ValueError(
-                f"a pretrained unet predicts no residual: set the option 'predicts' of {self.name} to noise."
-            )
+        self._check_choices(stage, predicts, modules, pretrained)
         check_positive(
             self.name,
             dcm_channels=dcm_channels,
             dcm_blocks=dcm_blocks,
             dcm_layers=dcm_layers,
             dcm_heads=dcm_heads,
-        )
-        check_positive(
-            self.name,
             window=window,
             dcm_hidden=dcm_hidden,
             control_channels=control_channels,
             layers=layers,
             head=head,
-        )
-        check_positive(
-            self.name,
             context=context,
             tokens=tokens,
             vae_layers=vae_layers,
             latents=latents,
             groups=groups,
-        )
-        check_positive(
-            self.name,
             prompts=prompts,
             steps=steps,
             chunk=chunk,
@@ -214,20 +186,16 @@ class SDATC(GuidedSampler, Network):
                 "give one value per level in each."
             )
         chunks.check(self.name, chunk, overlap)
-        self.stage, self.predicts, self.steps, self.guidance, self.fidelity = (
-            stage,
-            predicts,
-            steps,
-            guidance,
-            fidelity,
-        )
-        self.chunk, self.overlap, self.seed, self.latents, self.tile = (
-            chunk,
-            overlap,
-            seed,
-            latents,
-            tile,
-        )
+        self.stage = stage
+        self.predicts = predicts
+        self.steps = steps
+        self.guidance = guidance
+        self.fidelity = fidelity
+        self.chunk = chunk
+        self.overlap = overlap
+        self.seed = seed
+        self.latents = latents
+        self.tile = tile
         self.schedule = noise.scaled_linear()
         self.dcm = (
             DistortionControl(
@@ -263,17 +231,42 @@ class SDATC(GuidedSampler, Network):
         coarsest = self.reduction * 2 ** (len(levels) - 1)
         self.multiple = math.lcm(window, coarsest // math.gcd(coarsest, self.scale))
         if stage == "decoder":
-            self.vae_prompts = self._prompts(vae_levels, prompts, "capm" in modules)
-            blocks = vae_layers + 1 if "stam" in modules else 0
-            self.stam = nn.ModuleList(
-                nn.ModuleList(SpatioTemporalAttention(width) for _ in range(blocks))
-                for width in vae_levels
+            self._add_decoder_modules(modules, vae_levels, vae_layers, prompts, groups)
+
+    def _check_choices(
+        self, stage: str, predicts: str, modules: Sequence[str], pretrained: Sequence[str]
+    ) -> None:
+        """Raise a ValueError if an option names an unknown choice, or two choices conflict."""
+        parts = [pretrained] if isinstance(pretrained, str) else pretrained
+        for option, values, valid in (
+            ("of stage", [stage], STAGES),
+            ("of predicts", [predicts], PREDICTIONS),
+            ("in modules", modules, MODULES),
+            ("in pretrained", parts, PRETRAINED),
+        ):
+            for value in values:
+                if value not in valid:
+                    kind = f"value {option} of {self.name}"
+                    raise ValueError(unknown_name(kind, str(value), valid))
+        if "unet" in pretrained and predicts == "residual":
+            raise ValueError(
+                f"a pretrained unet predicts no residual: set the option 'predicts' of {self.name} to noise."
             )
-            # At neither the finest nor the coarsest level.
-            inner = range(1, max(2, len(vae_levels) - 1)) if "cfw" in modules else ()
-            self.cfw = nn.ModuleDict(
-                {str(level): FeatureWarping(vae_levels[level], groups) for level in inner}
-            )
+
+    def _add_decoder_modules(
+        self, modules: Sequence[str], widths: Sequence[int], layers: int, prompts: int, groups: int
+    ) -> None:
+        """Add what the second stage trains, for a decoder with these widths, finest first."""
+        self.vae_prompts = self._prompts(widths, prompts, "capm" in modules)
+        blocks = layers + 1 if "stam" in modules else 0
+        self.stam = nn.ModuleList(
+            nn.ModuleList(SpatioTemporalAttention(width) for _ in range(blocks)) for width in widths
+        )
+        # At neither the finest nor the coarsest level.
+        inner = range(1, max(2, len(widths) - 1)) if "cfw" in modules else ()
+        self.cfw = nn.ModuleDict(
+            {str(level): FeatureWarping(widths[level], groups) for level in inner}
+        )
 
     @staticmethod
     def _prompts(widths: Sequence[int], prompts: int, used: bool) -> nn.ModuleList:

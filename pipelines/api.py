@@ -26,7 +26,6 @@ from pipelines.tools.footage import degrade_command, restore_command, score_comm
 from pipelines.tools.footage import model as loading
 from pipelines.tools.footage.degrade_command import steps_of
 from pipelines.tools.footage.estimate import announce
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.guidance import InMemory
 from pipelines.tools.footage.journal import Comparison
 from pipelines.tools.footage.model import Model
@@ -96,9 +95,9 @@ def restore(
     restorer = Restorer(model, _check_options(options))
     sizes = restorer.sizes(clip)
     for note in sizes.notes:
-        say(f"{note}.")
+        log.info(f"{note}.")
     announce(model, [(clip.count, clip.size)], restorer.divider.asked)
-    return np.stack(list(restorer.frames(clip, sizes, Cuts(), say)))
+    return np.stack(list(restorer.frames(clip, sizes, Cuts(), log.info)))
 
 
 @converting
@@ -229,7 +228,7 @@ def score_files(
         *(f"skipped {name}: {reason}" for name, reason in summary.skipped.items()),
         *_left_out(scored.scores),
     ):
-        say(line)
+        log.info(line)
     table = pd.DataFrame(
         [
             {"clip": name, "frames": scores.frames, **scores.metrics}
@@ -335,5 +334,5 @@ def _clip(frames: Iterable[np.ndarray], verb: str, deep: bool = False) -> InMemo
     if not images:
         raise VSRError(f"the clip has no frames: there is nothing to {verb}.")
     if images[0].dtype == np.uint16 and 0 < max(image.max() for image in images) < 1024:
-        say("The frames are nearly black, as white is 65535: multiply 10-bit values by 64.")
+        log.info("The frames are nearly black, as white is 65535: multiply 10-bit values by 64.")
     return InMemory(images)

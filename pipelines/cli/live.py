@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import logging
 import os
 import select
 import sys
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from pipelines.tools.footage.model import Model
     from pipelines.tools.footage.options import FileOptions
     from pipelines.video.stream import Header
+
+log = logging.getLogger(__name__)
 
 STREAM = Path("-")
 BROKEN_PIPE = 141
@@ -125,7 +128,6 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
     """
     from pipelines.restoring.scenes import Cuts
     from pipelines.tools.footage.estimate import announce
-    from pipelines.tools.footage.folders import say
     from pipelines.tools.footage.inputs import open_lr
     from pipelines.tools.footage.piping import stream_format
     from pipelines.tools.footage.restore_command import parse_fps
@@ -142,9 +144,9 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
     sizes = restorer.sizes(clip, (2, 2) if clip.info else (1, 1))
     header, matrix, notes = stream_format(clip, sizes.written, fps)
     for note in *sizes.notes, *notes:
-        say(f"{note}.")
+        log.info(f"{note}.")
     announce(model, [(clip.count, clip.size)], restorer.divider.asked)
-    _write(model, restorer.frames(clip, sizes, Cuts(), say), header, matrix)
+    _write(model, restorer.frames(clip, sizes, Cuts(), log.info), header, matrix)
 
 
 def _notes(header: Header, matrix: str | None) -> list[str]:

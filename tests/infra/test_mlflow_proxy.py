@@ -77,7 +77,7 @@ def test_behind_nginx(served, s3, tmp_path, monkeypatch, capsys):
     shutil.copyfile(weights, "report/index.html")
     cells = [cell for cell in load(fabricated.results(tmp_path / "results")) if cell.method == name]
     tracked.report(tmp_path / "report", cells, params)
-    said = capsys.readouterr().out
+    said = capsys.readouterr().err
     for what in (f"the model {name}", "the image noise", "index.html"):
         assert f"warning: {what} was not uploaded. MLflow at {proxy} answers with HTTP 413" in said
     experiments = [client.get_run(run.id).info.experiment_id]

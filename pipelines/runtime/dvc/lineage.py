@@ -21,6 +21,7 @@ import fcntl
 import functools
 import hashlib
 import json
+import logging
 import os
 import shutil
 from collections.abc import Iterator, Mapping
@@ -38,6 +39,8 @@ from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from dvc.stage import PipelineStage
+
+log = logging.getLogger(__name__)
 
 VALIDATE_EVERY = "validate_every"
 """A training param that enters the run key only if validation selects weights or stops early."""
@@ -207,10 +210,9 @@ def start_work(begun: Stage) -> None:
     if StageName(begun.name).trains and not path.exists():
         with suppress(OSError):  # parallel stages remove their folders
             if any(stage_of(other) == begun.name for other in begun.work.parent.iterdir()):
-                print(
+                log.warning(
                     f"{begun.name}: its inputs changed since it was interrupted, "
-                    "so it starts at step 0; undo the edit to resume",
-                    flush=True,
+                    "so it starts at step 0; undo the edit to resume"
                 )
     while True:
         begun.work.mkdir(parents=True, exist_ok=True)
@@ -220,7 +222,7 @@ def start_work(begun: Stage) -> None:
             try:
                 fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
-                print(f"{begun.name}: waiting for its previous process to clean up", flush=True)
+                log.info(f"{begun.name}: waiting for its previous process to clean up")
                 fcntl.lockf(lock, fcntl.LOCK_EX)
             if os.path.samestat(os.fstat(lock), path.stat()):
                 os.pwrite(lock, begun.name.encode(), 0)

@@ -259,7 +259,7 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
             if cache.fetch([str(md5)]):
                 sources.write(root, corpus, cache.path(str(md5)).read_bytes())
     if (root / file).is_file():
-        print(f"{source} is not on this machine, so {corpus} stays as it was ingested.", flush=True)
+        log.info(f"{source} is not on this machine, so {corpus} stays as it was ingested.")
     return (root / file).is_file()
 
 
@@ -304,7 +304,7 @@ class _Uploads:
                 print(f"[{self.waiting.pop(0)}] uploaded", flush=True)
         except VSRError as error:
             if not self.error:
-                print(f"the uploads are delayed, and the stages go on: {error}", flush=True)
+                log.warning(f"the uploads are delayed, and the stages go on: {error}")
             self.error = error
         else:
             self.error = None

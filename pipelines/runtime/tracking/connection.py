@@ -23,6 +23,8 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient
 
+log = logging.getLogger(__name__)
+
 # By default, MLflow retries an unreachable server for many minutes, and sends telemetry.
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "3")
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_BACKOFF_FACTOR", "1")
@@ -217,7 +219,7 @@ def unless_too_large(what: str) -> Iterator[None]:
     try:
         yield
     except UploadTooLarge as error:
-        print(f"warning: {what} was not uploaded. {error}", flush=True)
+        log.warning(f"warning: {what} was not uploaded. {error}")
 
 
 def sqlite_file(store: str) -> Path | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import tempfile
 from collections.abc import Iterator
@@ -26,6 +27,8 @@ from pipelines.training.saved_network import RECORD
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient, entities
+
+log = logging.getLogger(__name__)
 
 MAX_BYTES = 500_000_000
 """Larger weights are not uploaded: their model only refers to the file that DVC stores."""
@@ -132,7 +135,9 @@ def _upload(client: MlflowClient, run: Run, model_id: str) -> None:
         if EXTERNAL not in tags or not weights.is_file():
             return
         if weights.stat().st_size > MAX_BYTES:
-            print(f"MLflow only refers to {tags[PATH]}, which exceeds {MAX_BYTES / 1e6:g} MB.")
+            log.warning(
+                f"MLflow only refers to {tags[PATH]}, which exceeds {MAX_BYTES / 1e6:g} MB."
+            )
         elif digests.sha256(weights) == tags[SHA256]:
             with tempfile.TemporaryDirectory() as folder:
                 model_files.write(Path(folder), run.id, model_id)

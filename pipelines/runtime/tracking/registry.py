@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -16,6 +17,8 @@ from pipelines.runtime.tracking.stage_runs import (
     training,
 )
 from pipelines.training import saved_network
+
+log = logging.getLogger(__name__)
 
 MODEL = "vsr"
 """The name of the registered model.
@@ -58,7 +61,7 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
         its_run = trainings.get(networks[leader])
         if not (its_run and tracking.set_alias(MODEL, alias, its_run)):
             models.delete_alias(tracking.uri(), MODEL, alias)  # it would name a worse network
-            print(f"MLflow has no model of {leader}, the best of {key}, so no alias {alias}.")
+            log.warning(f"MLflow has no model of {leader}, the best of {key}, so no alias {alias}.")
     return model_ids
 
 

@@ -7,6 +7,7 @@ GPU.
 
 from __future__ import annotations
 
+import logging
 import math
 import os
 import tempfile
@@ -32,7 +33,6 @@ from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import Speed
 from pipelines.runtime.workers import SizedTask
 from pipelines.support import checkout, files, settings
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.guidance import Clip
 from pipelines.tools.footage.model import Model, choose_speed
 from pipelines.tools.footage.options import Options
@@ -40,6 +40,8 @@ from pipelines.tools.footage.parts import FRAMES, Part, divide
 from pipelines.tools.footage.pieces import Divider, Memory, Pieces
 from pipelines.tools.footage.restorer import Restorer
 from pipelines.video import transparency
+
+log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
@@ -80,7 +82,7 @@ def with_speed(
     choose = partial(choose_speed, compiled, precision, fast, channels_last, workers.device)
     speed, notes = _ask(workers, choose) if fast or precision else choose()
     for note in notes:
-        say(note)
+        log.info(note)
     return replace(model, speed=speed)
 
 

@@ -6,6 +6,7 @@ have to be downloaded first, are estimated from their operations (`restoring/for
 
 from __future__ import annotations
 
+import logging
 import math
 import time
 from collections import deque
@@ -20,13 +21,14 @@ from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import fastest_precision
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.pieces import Pieces
 from pipelines.tools.footage.progress import PassProgress  # noqa: F401  released under this module's name
 from pipelines.tools.footage.restorer import Restorer
 from pipelines.training.pace import steps_in  # noqa: F401  likewise
 from pipelines.weights.default import FAST, FASTEST
+
+log = logging.getLogger(__name__)
 
 MIN_PIXELS = 2**20
 """Jobs with fewer LR pixels get no trial."""
@@ -50,13 +52,13 @@ def forecast(restorer: Restorer, clips: Sequence[tuple[Footage, Sizes]]) -> floa
         return None
     clip, sizes = max(clips, key=lambda pair: pair[0].count * frame_pixels(pair[0]))
     try:
-        pieces = next(restorer.divider.attempts(model.network, clip, sizes, say))
+        pieces = next(restorer.divider.attempts(model.network, clip, sizes, log.info))
         pace = _trial(model, clip, sizes, pieces, pixels * TRIAL_SHARE)
     except (VSRError, MemoryError):
-        say(f"The time cannot be forecast, because a trial on {clip.name} failed.")
+        log.info(f"The time cannot be forecast, because a trial on {clip.name} failed.")
         return None  # restoring recovers from the fault, or reports it with its clip
     if pace * pixels > LONG_SECONDS:
-        say(
+        log.info(
             f"All {sum(clip.count for clip, _ in clips)} frames take about "
             f"{duration(pace * pixels)} on {model.device}, plus encoding. Faster: "
             f"{'; '.join(_faster(model))}."
@@ -139,5 +141,5 @@ def announce(model: Model, clips: Sequence[tuple[int, Size]], pieces: Pieces) ->
             pieces.tile_overlap,
         )
         for sentence in counted.of_network(model.network, job, model.device, model.speed):
-            say(sentence)
+            log.info(sentence)
         counted.fetch(model.network)

@@ -1,4 +1,4 @@
-"""Runs a command over the clips of a folder, and prints notes for the user."""
+"""Runs a command over the clips of a folder."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ log = logging.getLogger(__name__)
 
 
 def say(line: str) -> None:
-    """Print a note for the user, such as a default that was chosen, on standard error."""
+    """Log a note for the user. It is kept as a released name: modules use their own logger."""
     log.info(line)
 
 

@@ -5,6 +5,7 @@ The schema of params.yaml is slow to import, so it is imported only where it is 
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -22,11 +23,12 @@ from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
 from pipelines.support.digests import sha256
 from pipelines.support.errors import VSRError
-from pipelines.tools.footage.folders import say
 
 if TYPE_CHECKING:
     from pipelines import params
     from pipelines.training.saved_network import PriorRecord, Record
+
+log = logging.getLogger(__name__)
 
 
 class Clip(Protocol):
@@ -104,7 +106,7 @@ def guiding(
         return lambda clip: (clip.frames(), {})
     published = registered(network, weights)
     if published and published.file in _INEFFECTIVE_PRIORS:
-        say(_INEFFECTIVE_PRIORS[published.file])
+        log.info(_INEFFECTIVE_PRIORS[published.file])
     if name is None and masks is None:
         if "motion" in network.priors:
             return partial(_with_gbuffers, network, set())
@@ -180,7 +182,7 @@ def _check_motion(clip: Footage, rendered: Frames) -> None:
         buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
         pairs.append((before, frame, buffers["flow_backward"]))
     if fault := misfit(pairs):
-        say(f"{clip.path.name}: {fault}.")
+        log.info(f"{clip.path.name}: {fault}.")
 
 
 DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}
@@ -218,7 +220,9 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
     if settings.kernel == "oracle":  # the degradation of footage is unknown
         settings = settings.model_copy(update={"kernel": "estimated"})
     if device == "mps":
-        say("Apple's GPU lacks some gradients: adapting on the CPU, then restoring on the GPU.")
+        log.info(
+            "Apple's GPU lacks some gradients: adapting on the CPU, then restoring on the GPU."
+        )
         device = "cpu"
 
     def adapted_to(clip: Clip, most: int) -> Network:
@@ -229,12 +233,12 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
         try:
             student = adapted(network, frames, settings, device)
         except Unadaptable as error:
-            say(f"Restoring with the weights as they are, because {error.reason}.")
+            log.info(f"Restoring with the weights as they are, because {error.reason}.")
             return network
         if student is network:
-            say("No blur was found to adapt to: restoring with the weights as they are.")
+            log.info("No blur was found to adapt to: restoring with the weights as they are.")
         elif settings.kernel == "diagnosed":
-            say("Adapted to the clip's blur. If its softness is intended, give --adapt 0.")
+            log.info("Adapted to the clip's blur. If its softness is intended, give --adapt 0.")
         return student
 
     return adapted_to

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from fractions import Fraction
@@ -13,9 +14,10 @@ from pipelines.clips.discovery import Side
 from pipelines.clips.media import Footage, Reading
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage import edits
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.options import FileOptions
 from pipelines.video.transparency import Alpha
+
+log = logging.getLogger(__name__)
 
 
 def reading(side: Side | None, exclude: Iterable[str] | None, raw: str | None) -> Reading:
@@ -102,7 +104,7 @@ def _check_read(
         for note in (
             video.colour_notes(info, matrix, levels) if matrix or levels or info.raw else ()
         ):
-            say(f"{path.name}: {note}.")
+            log.info(f"{path.name}: {note}.")
 
 
 def _apply_edits(
@@ -114,8 +116,8 @@ def _apply_edits(
     """Cut a clip to --from and --to, deinterlace it if asked, and print what was done."""
     if any(span):
         clip, note = edits.part(clip, *span, fps)
-        say(f"{clip.path.name}: {note}.")
+        log.info(f"{clip.path.name}: {note}.")
     if fields:
         clip, note = edits.progressive(clip, fields)
-        say(f"{clip.path.name}: {note}.")
+        log.info(f"{clip.path.name}: {note}.")
     return clip

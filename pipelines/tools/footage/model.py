@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -10,9 +11,10 @@ from pipelines import networks
 from pipelines.restoring import devices, prompts
 from pipelines.restoring.speed import Speed, check_precision, fastest_precision, is_emulated
 from pipelines.support.errors import VSRError
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.guidance import registered
 from pipelines.training.optimisation.selection import mix
+
+log = logging.getLogger(__name__)
 
 _DENOISING, _TWIN = "realesr_general_x4v3", "realesr_general_wdn_x4v3"
 
@@ -75,7 +77,7 @@ def load(
     device = devices.choose(device)
     speed, notes = choose_speed(compiled, precision, fast, channels_last, device)
     for note in notes:
-        say(note)
+        log.info(note)
     if denoise is not None and not 0 <= denoise <= 1:
         raise VSRError(
             f"--denoise is {denoise:g}: give a number from 0, which keeps the most noise, to 1."
@@ -86,7 +88,7 @@ def load(
         from pipelines.weights import default
 
         weights, sentence = default.choose()
-        say(sentence)
+        log.info(sentence)
     checkpoint = None if weights is None else weights_file(str(weights))
     network = chosen(method, checkpoint)
     if denoise is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -13,10 +14,11 @@ from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.support.progress import Progress
 from pipelines.tools.footage.estimate import frame_pixels
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.journal import Comparison
 from pipelines.tools.footage.progress import PassProgress
 from pipelines.tools.footage.restorer import Restorer
+
+log = logging.getLogger(__name__)
 
 
 def write_restored(
@@ -82,7 +84,7 @@ def write_restored(
             else ""
         )
         audio = ", and its audio stays in sync" if clip.has_audio else ""
-        say(
+        log.info(
             f"{clip.name}: {clip.count} frames became "
             f"{model.network.output_frames(clip.count)}{rate}{audio}"
         )

@@ -7,6 +7,7 @@ tiles of `pieces`. With `--cluster`, `cluster` sends them to `pipelines.runtime.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from contextlib import ExitStack
 from dataclasses import asdict, replace
@@ -20,13 +21,15 @@ from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 from pipelines.tools.footage.cluster import ClusterRestorer, Workers
 from pipelines.tools.footage.estimate import announce, forecast
-from pipelines.tools.footage.folders import each_clip, say
+from pipelines.tools.footage.folders import each_clip
 from pipelines.tools.footage.inputs import open_lr
 from pipelines.tools.footage.journal import Comparison, Journal, file_stamp
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.options import FileOptions
 from pipelines.tools.footage.outputs import write_restored
 from pipelines.tools.footage.restorer import Restorer
+
+log = logging.getLogger(__name__)
 
 UNCHANGED_FRAMES = ("codec", "crf", "fps", "no_sound", "report", "exclude")
 """The options that do not affect the restored frames, and so are not in the resume key."""
@@ -86,14 +89,14 @@ def restore_files(
     deep = not model.network.priors
     clips = open_lr(source, destination, options, writing.fps, deep, unreadable)
     for name, reason in unreadable.items():
-        say(f"{name} is left out: {reason}")
+        log.info(f"{name} is left out: {reason}")
 
     sizes = {
         name: restorer.sizes(clip, media.side_multiples(destination, clip, writing))
         for name, clip in clips.items()
     }
     for note in dict.fromkeys(note for size in sizes.values() for note in size.notes):
-        say(f"{note}.")
+        log.info(f"{note}.")
 
     targets = journal.resume(clips, identity, writing, lambda clip: sizes[clip.name].written)
     _check_used(targets, options.fps, options.codec, options.crf)
@@ -102,7 +105,7 @@ def restore_files(
     for name, clip in remaining.items():
         _say_differences(clip, targets[name])
     if skipped:
-        say(f"{len(skipped)} of {len(clips)} clips are already in {destination}.")
+        log.info(f"{len(skipped)} of {len(clips)} clips are already in {destination}.")
 
     # The alpha channel of a transparent clip is restored like a second clip.
     workload = [
@@ -112,7 +115,7 @@ def restore_files(
     job = [(clip, sizes[name]) for name, clip in remaining.items()]
     pace = None if workers else forecast(restorer, job)
     if workers:
-        say(f"--cluster: restoring on {workers.device}, {workers.count} parts at a time.")
+        log.info(f"--cluster: restoring on {workers.device}, {workers.count} parts at a time.")
 
     def restore_clip(clip: Footage, progress: Progress) -> None:
         comparison = write_restored(
@@ -131,9 +134,9 @@ def restore_files(
 def _say_differences(clip: Footage, target: media.Target) -> None:
     """Tell the user which tracks, colours and metadata of a clip its output changes or drops."""
     for note in target.plan.notes if target.plan else ():
-        say(f"{clip.path.name}: {note}.")
+        log.info(f"{clip.path.name}: {note}.")
     if lost := lost_metadata(clip, target):
-        say(f"{clip.path.name}: not kept: its {', '.join(lost)}.")
+        log.info(f"{clip.path.name}: not kept: its {', '.join(lost)}.")
 
 
 def _identity(model: Model, options: FileOptions) -> dict[str, object]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 import shlex
 import shutil
@@ -23,13 +24,14 @@ from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.tools.diagnosis.diagnose import diagnose
 from pipelines.tools.footage import side_by_side
-from pipelines.tools.footage.folders import say
 from pipelines.tools.footage.model import load
 from pipelines.tools.footage.side_by_side import Sample
 from pipelines.tools.tuning import candidates, isolated, machine, workspace
 from pipelines.tools.tuning.ranking import Ranking, rank
 from pipelines.tools.tuning.workspace import BEST, BICUBIC, NAME, TUNED, Request
 from pipelines.training.saved_network import WEIGHTS
+
+log = logging.getLogger(__name__)
 
 OVERHEAD = 4
 """Estimated minutes of all work but the training, on two cores with the shipped networks."""
@@ -56,7 +58,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
     device = machine.device()
     gpu = device == "cuda"
     if (root / "params.yaml").is_file():
-        say(f"Resuming in {root}.")
+        log.info(f"Resuming in {root}.")
     else:
         _begin(root, asked, sample, request, gpu)
     loaded = params.load(root / "params.yaml")
@@ -126,20 +128,20 @@ def _begin(
     diagnosis = diagnose(sample.part)
     chosen, notes = candidates.choose(request.weights, gpu, (TUNED, BICUBIC))
     workspace.initial_recipe(chosen[0], request.scale)
-    say(
+    log.info(
         f"This takes about {request.minutes + OVERHEAD:.0f} minutes, {request.minutes:g} of them "
         f"for training. Ctrl-C loses nothing."
     )
-    say(
+    log.info(
         f"{diagnosis.name}: {diagnosis.severity or 'too little detail to estimate blur and noise'}."
     )
     for note in notes:
-        say(note)
+        log.info(note)
     before = set(root.iterdir()) if root.exists() else None
     try:
         (root / _REQUEST).parent.mkdir(parents=True, exist_ok=True)
         atomic.write(root / _REQUEST, json.dumps(asked).encode())
-        workspace.make(root, diagnosis, chosen, request, gpu, say)
+        workspace.make(root, diagnosis, chosen, request, gpu, log.info)
     except BaseException:
         for entry in [root] if before is None else set(root.iterdir()) - before:
             shutil.rmtree(entry) if entry.is_dir() else entry.unlink(missing_ok=True)

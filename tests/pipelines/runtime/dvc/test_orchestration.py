@@ -593,7 +593,7 @@ def test_a_stage_waits_until_a_killed_one_has_left_its_work_folder(
         assert process.stdout and process.stdout.readline() == "working\n"
         lineage.start_work(stage)
         assert (
-            capfd.readouterr().out
+            capfd.readouterr().err
             == "degrade@one-x2: waiting for its previous process to clean up\n"
         )
         assert (root / "left").exists() and lineage.stage_of(stage.work) == "degrade@one-x2"

@@ -313,7 +313,7 @@ def test_the_report_updates_suites_and_their_best_networks(
         client.get_model_version_by_alias(tracked.MODEL, "best-half").tags["vsr.model.name"]
         == "basicvsr_bi"
     )
-    assert "MLflow has no model" not in capsys.readouterr().out
+    assert "MLflow has no model" not in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -439,5 +439,5 @@ def test_a_best_baseline_is_registered_and_an_alias_never_names_a_worse_network(
     assert sha256(vsr.load("models:/vsr@best-first_look").checkpoint) == saved["sha256"]
     assert len(client.search_model_versions()) == 1
     tracked.report(tmp_path / "report", [c for c in cells if c.method != "bicubic"], params)
-    assert "MLflow has no model of basicvsr_" in capsys.readouterr().out
+    assert "MLflow has no model of basicvsr_" in capsys.readouterr().err
     assert client.get_registered_model("vsr").aliases == {}

@@ -111,9 +111,20 @@ def version(binary: str, pattern: str) -> str:
 def capture(command: Sequence[str]) -> subprocess.CompletedProcess[bytes]:
     """Run a command to its end and capture its output."""
     try:
-        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        return subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, env=_environment()
+        )
     except OSError as error:
         raise _cannot_run(command[0], error) from error
+
+
+def _environment() -> dict[str, str]:
+    """A copy of the environment, which another thread may be changing.
+
+    Without `env`, a new process reads the C library's own array. It fails with "Bad address" if
+    that array moves meanwhile. `os.environ.copy` fails if a variable is deleted.
+    """
+    return {name: value for name in os.environ if (value := os.environ.get(name)) is not None}
 
 
 def _cannot_run(binary: str, error: OSError) -> VSRError:
@@ -172,7 +183,11 @@ def start(
     binary = find_binary()
     try:
         process = subprocess.Popen(
-            [binary, *arguments], stderr=subprocess.PIPE, process_group=0, **options
+            [binary, *arguments],
+            stderr=subprocess.PIPE,
+            process_group=0,
+            env=_environment(),
+            **options,
         )
     except OSError as error:
         raise _cannot_run(binary, error) from error

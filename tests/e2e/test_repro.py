@@ -246,6 +246,7 @@ def test_edits_during_a_scoring_side_by_side_with_others_are_refused(project: Pr
     project.change(
         lambda params: params["tests"]["corpora"]["parallax"].update(metrics=["psnr"])
     )  # stale
+    project.run("dvc", "repro", "code", "check")  # they read all of params.yaml
 
     def edits() -> None:
         undo.append(replace_text(root / "params.yaml", "window: 8", "window: 7"))
@@ -480,7 +481,7 @@ def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(
         project.run("dvc", "repro", "--single-item", "degrade@many-bi_x4", "guide_baseline@bicubic")
         if stage == "score":
             project.run("dvc", "repro", "--single-item", f"restore_baseline@{pair}")
-            finished, out = "*/scored/*.pickle", "results/bicubic/many/bi_x4"
+            finished, out = "*/scored/*/*.pickle", "results/bicubic/many/bi_x4"
         _killed_and_resumed(project, f"{stage}_baseline@{pair}", finished, out)
     finally:
         (project.root / "params.yaml").write_bytes(before)

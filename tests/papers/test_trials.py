@@ -3,6 +3,7 @@
 Its stages, protocols, metrics and losses are the real ones, and so are its networks except SAM and
 the diffusion models. Data sets are miniatures, weights are random, and a training takes three steps
 on one small sample each. Networks are timed on clips as short as the miniatures'.
+The study `rivals` is left out, because it needs its authors' repositories.
 """
 
 import os
@@ -81,7 +82,7 @@ def publishers(study, tmp_path):
         server.shutdown()
 
 
-@pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE))
+@pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE - {"rivals"}))
 def test_a_trial_reaches_the_report(study, publishers, tmp_path):
     root, log = tmp_path / "study", tmp_path / "log"
     environment = Project(root).environment | {"XDG_CACHE_HOME": str(tmp_path / "cache")}

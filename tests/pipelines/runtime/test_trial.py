@@ -24,6 +24,8 @@ from tests.support.project import ROOT, clone, smallest
 def test_a_trial_keeps_the_stages_and_sizes_of_a_study(name, tmp_path):
     shutil.copytree(ROOT / "recipes", tmp_path / "recipes")
     (tmp_path / "params.yaml").write_text(creation.params_of([name]).text)
+    for file, text in studies.recipes(tmp_path, [name]).items():
+        (tmp_path / file).write_text(text)
     whole = params.load(tmp_path / "params.yaml")
     for file, tree in scratch.reduced(tmp_path, whole).items():
         (tmp_path / file).write_text(yaml.dump(tree, Dumper=yaml.CSafeDumper, sort_keys=False))

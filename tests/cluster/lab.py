@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tests.cluster.hosts import ADDRESSES
 from tests.support.project import ROOT, install, wheel
-from tests.support.servers import ray_agent_ports
+from tests.support.servers import ray_start
 
 HEAD, SERVICES = ADDRESSES["head"], ADDRESSES["services"]
 S3, MLFLOW = f"http://{SERVICES}:8333", f"http://{SERVICES}:5000"
@@ -91,8 +91,7 @@ class Lab:
         self.wait_for(5000, server)
 
     def start_ray(self):
-        start = ["ray", "start", "--disable-usage-stats", "--object-store-memory=500000000"]
-        start += ray_agent_ports()
+        start = [*ray_start("python"), "--disable-usage-stats", "--object-store-memory=500000000"]
         self.hosts.run(
             "head",
             *start,

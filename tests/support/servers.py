@@ -1,4 +1,4 @@
-"""Ports and MLflow servers for tests."""
+"""Ports, Ray nodes and MLflow servers for tests."""
 
 from __future__ import annotations
 
@@ -35,14 +35,28 @@ def free_port() -> int:
                 return port
 
 
-def ray_agent_ports() -> list[str]:
-    """Options of `ray start` with which a node survives a slow start on a busy machine.
+def ray_start(python: str = sys.executable) -> list[str]:
+    """The command `ray start`, for a node that survives a slow start on a busy machine.
 
-    A raylet aborts if an agent takes more than 15 s to report a port that it chose itself:
-    https://github.com/ray-project/ray/issues/65983.
+    A raylet aborts if an agent takes more than 15 s to report a port that the raylet was not given:
+    https://github.com/ray-project/ray/issues/65983. Ray passes on only three of the four.
     """
-    names = "dashboard-agent-grpc", "dashboard-agent-listen", "metrics-export", "runtime-env-agent"
-    return [f"--{name}-port={free_port()}" for name in names]
+    listen = free_port()
+    program = f"""
+from ray._private import services
+from ray.scripts.scripts import main
+
+def start(command, *values, plain=services.start_ray_process, **named):
+    if command[0] == services.RAYLET_EXECUTABLE:
+        command = [*command, "--dashboard_agent_listen_port={listen}"]
+    return plain(command, *values, **named)
+
+services.start_ray_process = start
+main()
+"""
+    others = "dashboard-agent-grpc", "metrics-export", "runtime-env-agent"
+    ports = [f"--{name}-port={free_port()}" for name in others]
+    return [python, "-P", "-c", program, "start", f"--dashboard-agent-listen-port={listen}", *ports]
 
 
 def wait_for_mlflow(process: subprocess.Popen, address: str, log: Path) -> None:

@@ -5,9 +5,8 @@ checkout nor a workspace.
 from __future__ import annotations
 
 import os
-import shutil
+import shlex
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
@@ -17,7 +16,7 @@ from pathlib import Path
 import psutil
 
 from pipelines.runtime.processes import descendants
-from tests.support.servers import free_port, ray_agent_ports
+from tests.support.servers import free_port, ray_start
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CODE = [REPOSITORY / name for name in ("models", "pipelines", "stages")]
@@ -39,8 +38,6 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
     Args:
         hidden: the folder that the second node does not see.
     """
-    ray = shutil.which("ray", path=f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}")
-    assert ray
     with tempfile.TemporaryDirectory(prefix="vsr") as folder:  # a socket's path has to be short
         address = f"127.0.0.1:{free_port()}"
         environment = {
@@ -77,8 +74,7 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
             _wait_for_node(started[-1], Path(log.name))
 
         head = [
-            ray,
-            "start",
+            *ray_start(),
             "--head",
             "--port",
             address.rpartition(":")[2],
@@ -87,12 +83,11 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
             "--temp-dir",
             folder,
         ]
-        second = [ray, "start", "--address", address, "--num-cpus", str(cpus[1]), *common]
-        second += ray_agent_ports()
+        second = [*ray_start(), "--address", address, "--num-cpus", str(cpus[1]), *common]
         hide = " && ".join(f"mount -t tmpfs none '{path}'" for path in (*CODE, hidden))
         try:
-            start("head", *head, "--include-dashboard", "false", *common, *ray_agent_ports())
-            start("second", "unshare", "-m", "sh", "-c", f"{hide} && exec {' '.join(second)}")
+            start("head", *head, "--include-dashboard", "false", *common)
+            start("second", "unshare", "-m", "sh", "-c", f"{hide} && exec {shlex.join(second)}")
             yield {
                 "RAY_ADDRESS": address,
                 "RAY_AUTH_MODE": "disabled",

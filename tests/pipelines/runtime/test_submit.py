@@ -24,7 +24,7 @@ from pipelines.runtime.submission import Submission, not_forwarded, pack, submis
 from pipelines.runtime.submit import save_lock
 from pipelines.support.errors import VSRError
 from tests.support.project import IDENTITY, Project, clone, smallest
-from tests.support.servers import free_port, ray_agent_ports
+from tests.support.servers import free_port, ray_start
 
 DEGRADE = "degrade@parallax-bi_x4"
 SECRETS = {"AWS_ACCESS_KEY_ID": "idNotToBeShown", "AWS_SECRET_ACCESS_KEY": "keyNotToBeShown"}
@@ -297,8 +297,7 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
         (folder / "log").open("w") as log,
     ):
         command = [
-            "ray",
-            "start",
+            *ray_start(),
             "--head",
             "--block",
             "--num-cpus=2",
@@ -308,7 +307,6 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
         ports = [
             f"--port={port}",
             f"--dashboard-port={dashboard}",
-            *ray_agent_ports(),
             f"--ray-client-server-port={remote}",
         ]
         process = subprocess.Popen(

@@ -371,7 +371,8 @@ def test_a_metric_without_weights_and_a_clip_that_fails_are_named(
     assert "Traceback" not in shown and not path.exists()
     (project.root / "params.yaml").write_bytes(params)
     project.run("dvc", "repro", "--single-item", stage)
-    assert json.loads(path.read_text()) == plain and "up to date" in project.run("dvc", "repro")
+    assert json.loads(path.read_text()) == plain
+    assert stages_run(project.run("dvc", "repro")) <= {"code", "check"}  # they read all params
 
 
 def test_outputs_name_no_machine(project: Project) -> None:

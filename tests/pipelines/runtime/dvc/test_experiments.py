@@ -218,7 +218,7 @@ def test_the_sweep_of_the_docs_shows_in_dvc_and_mlflow(tmp_path):
         "methods": ["basicvsr_holidays"],
         "corpora": ["holidays"],
     }
-    project = workspace(tmp_path / "mine", **entries, suites={"mine": suite})
+    project = workspace(tmp_path / "mine", **entries | {"suites": {"mine": suite}})
     for name in ("town", "beach"):
         film(tmp_path / "holidays" / f"{name}.mp4", count=5, size="128x128")
     text = (project.root / METHODS).read_text()

@@ -23,4 +23,4 @@ def test_dvc_repro_trains_lite_fast_again_byte_for_byte(tmp_path):
         [*one_core, "bash", "-c", shipped.command], cwd=tmp_path, env=environment, check=True
     )
     trained = tmp_path / shipped.study / "data/trained" / shipped.experiment / "model.safetensors"
-    assert sha256(trained) == weights.find("lite_fast").sha256
+    assert sha256(trained) == weights.find("lite_fast").files["lite_fast.safetensors"]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import re
 import sys
+import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from pathlib import Path
@@ -27,6 +28,8 @@ def configure() -> None:
     for logger in map(logging.getLogger, _PACKAGES):
         logger.setLevel(logging.DEBUG)
         logger.addHandler(_HANDLER)
+    # Published Swin networks cause it in every stage, and it changes no result.
+    warnings.filterwarnings("ignore", "torch.meshgrid: in an upcoming release", UserWarning)
 
 
 def file_of(stage: str) -> Path:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import sys
@@ -10,8 +11,12 @@ import cv2
 import pytest
 from skimage import data
 
-from pipelines import results
+from pipelines import params, results
 from pipelines.clips.store import Store
+from pipelines.evaluation.known import KnownScores
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc import freshness, ingested, integrity, lineage
+from pipelines.runtime.tracking import mirror, stage_runs
 from tests.support.project import IDENTITY, ROOT, Project, recall_analyses
 
 pytestmark = pytest.mark.timeout(1200)  # not `slow`: this is the one pipeline that `make test` runs
@@ -79,6 +84,79 @@ def test_only_the_named_cells_and_their_clips_are_made(project):
         == [(16, 32), (8, 16)]
     )
     assert all(cell.samples() for cell in cells)
+
+
+def outdated(project):
+    return {cell.degradation: cell.outdated for cell in freshness.load_results(project.root)}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "named"),
+    [("window: 7", "window: 5", "window"), ("[psnr], k", "[psnr, ssim], k", "metrics")],
+)
+def test_results_are_outdated_until_an_edit_is_undone(project, old, new, named):
+    edit(project, old, new)
+    reasons = outdated(project)
+    edit(project, "title: Table", "title: Other")
+    after = outdated(project)
+    edit(project)
+    assert named in reasons["bi_x2"]
+    assert named in reasons["bi_x4"]
+    assert after == {"bi_x2": None, "bi_x4": None}
+
+
+@pytest.mark.parametrize(("clip", "retrained_for"), [("a", ["a"]), ("b", [])])
+def test_a_new_frame_changes_trainings_only_in_a_training_clip(project, clip, retrained_for):
+    corpus = params.load(project.root / "params.yaml").corpora["mine"]
+    folder = project.root.parent / "clips" / clip
+    shutil.copy(folder / "2.png", folder / "3.png")
+    changed = ingested.changed_training_clips(project.root, "mine", corpus)
+    reasons = outdated(project)
+    (folder / "3.png").unlink()
+    assert changed == retrained_for
+    assert "../clips" in reasons["bi_x4"]
+
+
+def test_stored_scores_are_reused_unless_their_metric_was_edited(project):
+    folder = project.root / "results/bicubic/mine/bi_x4"
+    kept, edited = (KnownScores(["y"], ["psnr"], ["b"]) for _ in range(2))
+    kept.add_earlier(folder, ["b"], edited=[])
+    edited.add_earlier(folder, ["b"], edited=["psnr"])
+    assert (kept.missing("b"), edited.missing("b")) == ((), ("psnr",))
+    (score,) = kept.result("b", 3).scores
+    assert score.values == results.read(folder).lead.metrics
+    assert [row["frame"] for row in score.measured] == [0, 1, 2]
+
+
+def test_a_shard_that_is_zeroed_in_place_is_restored_from_the_cache(project):
+    (shard,) = project.root.glob("data/lr/mine/bi_x4/*.arrow")
+    whole, before = shard.read_bytes(), shard.stat()
+    shard.write_bytes(bytes(len(whole)))
+    os.utime(shard, ns=(before.st_atime_ns, before.st_mtime_ns))
+    _, lost = integrity.verify(project.root)
+    assert not lost
+    assert shard.read_bytes() == whole
+
+
+def test_a_new_mlflow_store_gets_each_result_once_and_marks_outdated_ones(
+    project, empty, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{shutil.copy(empty, tmp_path)}")
+    report = lineage.stage("report", project.root)
+    report.work.mkdir()
+    loaded = params.load(project.root / "params.yaml")
+    x2, x4 = results.load(project.root / "results")
+
+    def superseded(*cells):
+        mirror.update(report, cells, loaded)
+        runs = tracking.find_runs(stage_runs.EVALUATIONS).values()
+        assert len(runs) == 2
+        return [run["vsr.degradation"] for run in runs if run.get(stage_runs.SUPERSEDED) == "true"]
+
+    assert superseded(x2, x4) == []
+    assert superseded(x2.model_copy(update={"outdated": "edited"}), x4) == ["bi_x2"]
+    assert superseded(x2, x4) == []
 
 
 def test_a_clone_without_the_footage_pulls_and_runs_nothing(project, tmp_path):

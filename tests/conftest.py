@@ -70,6 +70,9 @@ LONGEST = (
     "test_networks.py",
     "test_outbox.py",
     "test_pool.py",
+    "test_shipped.py",
+    "test_spandrel.py",
+    "test_tutorial.py",
 )
 """Modules that begin first where several processes share the tests, so that none of them is left
 for the end.

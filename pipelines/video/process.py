@@ -181,13 +181,10 @@ def start(
         The process, and a function that returns the log once the process has ended.
     """
     binary = find_binary()
+    options.setdefault("env", _environment())
     try:
         process = subprocess.Popen(
-            [binary, *arguments],
-            stderr=subprocess.PIPE,
-            process_group=0,
-            env=_environment(),
-            **options,
+            [binary, *arguments], stderr=subprocess.PIPE, process_group=0, **options
         )
     except OSError as error:
         raise _cannot_run(binary, error) from error

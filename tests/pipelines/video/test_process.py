@@ -34,3 +34,10 @@ def test_a_program_starts_while_another_thread_sets_variables(run, monkeypatch):
             for name in names:
                 del os.environ[name]
     assert statuses.result() == {0}
+
+
+def test_a_caller_can_give_the_environment(monkeypatch):
+    monkeypatch.setenv("IMAGEIO_FFMPEG_EXE", shutil.which("printenv"))
+    running, log = process.start(["GIVEN"], env={"GIVEN": "1"})
+    log()
+    assert running.wait() == 0

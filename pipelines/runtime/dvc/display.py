@@ -29,6 +29,7 @@ SUMMARY_SECONDS = 60.0
 """Seconds between the summaries of `LineDisplay`."""
 CACHED = " is cached - skipping run"
 """DVC's message when it restores a stage from its run cache. Such a run is not timed."""
+_ERROR = "error: "
 _PROGRESS = re.compile(r"(?:^|: )(?:step )?(\d+)/(\d+)(?: clips,|  loss)")
 _PACE = re.compile(r"step \d+/(\d+)  loss .* ([\d.]+) steps/s")
 _TIME_LEFT = re.compile(r"  (\d+):(\d\d) left$")
@@ -51,6 +52,7 @@ class RunningStage:
         last_line: the last line that it printed.
         reused: whether it took finished work, so that its time says nothing about the next run.
         stepping: the seconds of all steps of a training, at its last speed.
+        error: the last error that it reported, which names its log.
     """
 
     began: float
@@ -59,11 +61,14 @@ class RunningStage:
     last_line: str = ""
     reused: bool = False
     stepping: float | None = None
+    error: str = ""
 
     def update(self, line: str, now: float) -> None:
         """Record an output line, and the progress and remaining time that it reports, if any."""
         self.last_line = line
         self.reused |= line.startswith("reused ")
+        if line.startswith(_ERROR):
+            self.error = line.removeprefix(_ERROR)
         if (progress := progress_of(line)) is not None:
             self.progress = progress
         if (pace := _PACE.search(line)) and float(pace[2]):
@@ -94,6 +99,9 @@ class LineDisplay:
         jobs: how many stages run at a time.
         out: the stream to print to; standard output by default.
         clock: returns the current time in seconds.
+
+    Attributes:
+        failures: why each failed stage ended: its error, or its last line if it reported none.
     """
 
     def __init__(
@@ -113,7 +121,7 @@ class LineDisplay:
         self._todo = frozenset(todo)
         self._waiting = set(todo)
         self._count = len(todo)
-        self._failed = 0
+        self.failures: dict[str, str] = {}
         self._expected = times.expected(todo)
         self._running: dict[str, RunningStage] = {}
         self._lock = threading.Lock()  # the output of each stage is read by its own thread
@@ -154,7 +162,7 @@ class LineDisplay:
                 self._expected = self._times.expected(self._todo)
             if not succeeded:
                 self._print_last_line(stage)
-                self._failed += 1
+                self.failures[stage] = row.error or row.last_line
             del self._running[stage]
             self._show_end(stage, succeeded, seconds, row.last_line if succeeded else "")
 
@@ -196,7 +204,7 @@ class LineDisplay:
         return self._count - len(self._waiting) - len(self._running)
 
     def _summary(self) -> str:
-        failed = f", {self._failed} failed" if self._failed else ""
+        failed = f", {len(self.failures)} failed" if self.failures else ""
         waiting = f"{len(self._waiting)} waiting"
         return f"{self._ended_count} of {self._count} done{failed}, {waiting}{self._time_left()}"
 

@@ -199,10 +199,11 @@ def repro(
             if reported:
                 report_state.invalidate(root)  # the other methods' results may be outdated now
                 failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
-        for stage in sorted(failed):
-            print(f"failed: {stage}")
         for stage in sorted(skipped):
             print(f"skipped, as it depends on a failed stage: {stage}")
+        # Last, and with the reason: other stages' lines have scrolled the error away.
+        for stage in sorted(failed):
+            print(f"failed: {stage}\n  {shown.failures[stage]}")
     return not failed
 
 

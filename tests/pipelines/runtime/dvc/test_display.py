@@ -105,9 +105,7 @@ def test_progress_lines_are_recognised(capsys: pytest.CaptureFixture[str]) -> No
         assert progress_of(other) is None
 
 
-def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(
-    tmp_path: Path,
-) -> None:
+def test_plain_output_has_a_line_per_finished_stage_and_minute(tmp_path: Path) -> None:
     out, clock = io.StringIO(), Clock()
     play(
         LineDisplay(GRAPH, {TRAIN, SCORE, "report"}, Times(tmp_path / "times.json"), 2, out, clock),
@@ -134,6 +132,23 @@ def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(
         "[report] error: the result in results/x is damaged.",
         "[report] failed in 0:00 (3 of 3)",
     ]
+
+
+@pytest.mark.parametrize(
+    ("lines", "reason"),
+    [
+        (["error: no disk. Log: a.log", "ERROR: exited with 1"], "no disk. Log: a.log"),
+        (["step 5/600  loss 0.01234", "ERROR: exited with -9"], "ERROR: exited with -9"),
+    ],
+)
+def test_a_failure_keeps_its_error_or_else_its_last_line(tmp_path, lines, reason):
+    display = LineDisplay(GRAPH, {TRAIN, SCORE}, Times(tmp_path / "times.json"), 2, io.StringIO())
+    for stage in TRAIN, SCORE:
+        display.start(stage)
+        for line in lines:
+            display.line(stage, line)
+        display.end(stage, succeeded=stage == SCORE)
+    assert display.failures == {TRAIN: reason}
 
 
 def test_the_first_of_a_kind_tells_how_long_the_others_take(tmp_path: Path) -> None:

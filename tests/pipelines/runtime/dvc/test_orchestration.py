@@ -338,7 +338,8 @@ def test_a_failed_stage_loses_only_its_dependents(
     set_params(root, two=13)
     assert not repro(root, jobs=2)
     said = capsys.readouterr().out
-    assert "failed: make@two" in said and "error: thirteen." in said
+    assert "error: thirteen." in said
+    assert said.splitlines()[-2:] == ["failed: make@two", "  thirteen."]
     assert set(locked(root)) == {"make@one", "degrade@one-x2", "degrade@one-x4"}
     for lost in ("degrade@two-x2", "degrade@two-x4", "report"):
         assert f"skipped, as it depends on a failed stage: {lost}" in said

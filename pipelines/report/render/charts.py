@@ -365,8 +365,12 @@ def spread(places: Sequence[float], gap: float) -> list[float]:
 
 
 def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float, Series]]) -> None:
-    """Label each point with its method on a free side; points without one get no label."""
+    """Label each point with its method on a free side; points without one get no label.
+
+    The highest points, which are the best, choose first.
+    """
     axes.autoscale_view()
+    points = sorted(points, key=lambda point: point[1], reverse=not axes.yaxis_inverted())
     frame = axes.get_window_extent()
     scale = figure.dpi / 72
     height, reach = SMALL * scale, 8 * scale

@@ -16,6 +16,7 @@ import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from matplotlib.figure import Figure
 from PIL import Image
 
 from pipelines import results as reading
@@ -213,6 +214,17 @@ def test_perception_stands_against_distortion_where_both_were_measured(tmp_path:
         ticks, key=lambda tick: float(tick.text or "")
     )  # what looks better is further right
     assert charts.perception_against_distortion(pair, both[:1], styles, "one") is None
+
+
+@pytest.mark.parametrize(("inverted", "best"), [(False, {"e", "f"}), (True, {"a", "b"})])
+def test_the_best_points_of_a_crowd_are_labelled(inverted, best):
+    figure = Figure()
+    axes = figure.add_subplot(xlim=(0, 2), ylim=(100, -100) if inverted else (-100, 100))
+    crowd = [(1, y / 10, style) for y, style in enumerate(charts.series([*"abcdef"], set()))]
+    charts._name_points(figure, axes, crowd[::-1] if inverted else crowd)
+    names = [text.get_text() for text in axes.texts]
+    assert best <= set(names)
+    assert len(names) < len(crowd)
 
 
 @settings(deadline=None)

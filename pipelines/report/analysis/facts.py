@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -201,6 +201,43 @@ def duration(seconds: float | None) -> str:
         if seconds >= 0.0995 or seconds == 0
         else f"{human(1000 * seconds)} ms"
     )
+
+
+def behind(params: Params, cells: Iterable[Cell]) -> Params:
+    """Return `params` with only the experiments, starts, priors and degradations of these results.
+
+    Initial checkpoints count at any depth, with the priors that they were trained on. The copy is
+    for describing a run, and is not validated.
+    """
+    tested = {(cell.method, cell.corpus, cell.degradation) for cell in cells if cell.applicable}
+    networks = {name for method, _, _ in tested for name in _ancestry(params, method)}
+    experiments = {name: each for name, each in params.experiments.items() if name in networks}
+    read = tested | {(name, each.corpus, each.degradation) for name, each in experiments.items()}
+    guides = {
+        (getattr(params.tested[method], "prior", NO_PRIOR), f"lr/{corpus}/{degradation}")
+        for method, corpus, degradation in read
+    }
+    degraded = {degradation for _, _, degradation in tested}
+    degradations = [name for name in params.tests.degradations if name in degraded]
+    return params.model_copy(
+        update={
+            "experiments": experiments,
+            "starts": {name: each for name, each in params.starts.items() if name in networks},
+            "tests": params.tests.model_copy(update={"degradations": degradations}),
+            **{
+                kind: {key: it for key, it in entries.items() if (it.prior, it.frames) in guides}
+                for kind, entries in (("masks", params.masks), ("flows", params.flows))
+            },
+        }
+    )
+
+
+def _ancestry(params: Params, name: str) -> Iterator[str]:
+    """Yield the name of a network, and of every network that it descends from."""
+    yield name
+    if entry := params.experiments.get(name) or params.latents.get(name):
+        for initial in _initial_networks(params, entry.start):
+            yield from _ancestry(params, initial)
 
 
 def priors(params: Params) -> list[Prior]:

@@ -187,6 +187,7 @@ def _content(
     costly = _cost_charts(tested, styles, leading)
     costs = facts.costs(methods, cells)
     findings = claims.findings(params, cells)
+    run = facts.behind(params, cells)
     return {
         "about": answer.QUESTION,
         "claims": findings,
@@ -238,10 +239,10 @@ def _content(
         "elsewhere": facts.elsewhere(params, methods, cells),
         "costs": costs,
         "real_time": facts.real_time(costs),
-        "priors": facts.priors(params),
-        "starts": facts.starts(params),
-        "trained": facts.trained(params),
-        "recipes": facts.recipes(params),
+        "priors": facts.priors(run),
+        "starts": facts.starts(run),
+        "trained": facts.trained(run),
+        "recipes": facts.recipes(run),
         "inputs": facts.inputs(cells),
         "versions": versions,
         "human": facts.human,

@@ -108,6 +108,11 @@ def test_the_same_results_give_the_same_bytes(
 def test_stand_ins_and_starts_are_said_openly(
     params: Params, results: Path, tmp_path: Path
 ) -> None:
+    first, tuned = params.experiments.values()
+    first = first.model_copy(update={"start": "spynet_parallax", "prior": "segments"})
+    tuned = tuned.model_copy(update={"prior": "compressed_motion"})
+    experiments = {"basicvsr_bi": first, "basicvsr_crf25": tuned}
+    params = params.model_copy(update={"experiments": experiments})
     _, text = fabricated.page(params, results, tmp_path)
     for said in (
         "a classical method instead of Segment Anything",

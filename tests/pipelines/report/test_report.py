@@ -209,6 +209,20 @@ def test_training_data_are_those_of_the_recipe() -> None:
     assert rows["ada_vsr_first_internal"] == ("–", "not trained")  # it adapts to each clip
 
 
+def test_only_the_work_behind_the_results_counts_as_run(tmp_path: Path) -> None:
+    methods = {"seem_basicvsr_bi": "seem_basicvsr", "basicvsr_spynet_bi": "basicvsr"}
+    fabricated.results(tmp_path, methods, ["bi_x4"])
+    fabricated.results(tmp_path, {"cascade_flow": "cascade"}, ["bi_x4_t2"])
+    run = facts.behind(Params.model_validate(choices.shipped()), reading.load(tmp_path))
+    assert {row.name for row in facts.trained(run)} == {*methods, "basicvsr_bi"}  # SEEM's start
+    assert [start.name for start in facts.starts(run)] == ["spynet_parallax"]
+    assert [(prior.kind, prior.pair, prior.experiments) for prior in facts.priors(run)] == [
+        ("masks", "lr/parallax/bi_x4", ("seem_basicvsr_bi",)),
+        ("flows", "lr/parallax/bi_x4_t2", ()),
+    ]
+    assert list(facts.recipes(run)) == ["bi_x4", "bi_x4_t2"]
+
+
 @pytest.mark.slow
 def test_results_that_params_no_longer_name_are_passed_over(
     params: Params, results: Path, tmp_path: Path

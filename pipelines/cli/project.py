@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import os
+import socket
 import sys
 from itertools import chain
 from pathlib import Path
@@ -266,8 +267,16 @@ def ui(
     tracking.preflight()
     if os.environ.get("MLFLOW_TRACKING_URI", "").startswith("http"):
         raise VSRError("MLFLOW_TRACKING_URI is the address of a server: open it in a browser.")
+    try:  # or the addresses would lead to whatever has the port, such as another workspace's runs
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError as error:
+        raise VSRError(
+            f"MLflow cannot listen on port {port} ({os.strerror(error.errno or 0)}): choose "
+            "another one with `vsr ui --port`."
+        ) from None
     for suite, address in tracking.view_addresses().items():
         print(f"{suite}: http://127.0.0.1:{port}/{address}", flush=True)
+    log.info("MLflow is starting. It answers once it prints `Application startup complete`.")
     command = [
         sys.executable,
         "-P",
@@ -280,6 +289,8 @@ def ui(
         "127.0.0.1",
         "--port",
         str(port),
+        "--workers",  # each one imports MLflow again, and there is one reader
+        "1",
     ]
     os.execv(sys.executable, command)
 

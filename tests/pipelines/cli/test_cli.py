@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -127,6 +128,19 @@ def test_misuse_shows_the_usage(
     done = vsr(*words)
     assert done.code == 2 and "Usage: vsr" in done.err and "Traceback" not in done.err
     assert not tree(tmp_path)
+
+
+@pytest.mark.slow
+def test_ui_refuses_a_port_that_is_taken(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _project(tmp_path, "", "")
+    monkeypatch.chdir(tmp_path)
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        done = vsr("ui", "--port", str(port))
+    assert done.code == 1 and f"port {port}" in done.err and "--port" in done.err
+    assert "http://" not in done.out
 
 
 # ---------------------------------------------------------------- params.yaml

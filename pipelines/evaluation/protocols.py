@@ -16,6 +16,7 @@ import numpy as np
 from pipelines import metrics
 from pipelines.metrics import luma
 from pipelines.params import Params, Unpaired
+from pipelines.params.protocols import OwnProtocol
 from pipelines.support.errors import VSRError, unknown
 
 Motion = Literal["slow", "medium", "fast"]
@@ -206,16 +207,44 @@ PROTOCOLS = {
 
 
 def get(name: str) -> Protocol:
-    """Look up a protocol by name, including the sub-protocols of `Protocol.parts`.
+    """Look up a protocol by name: a paper's, a workspace's own, or one of their `Protocol.parts`.
+
+    A workspace's own protocol needs no params.yaml here, because its name spells out its keys.
 
     Raises:
         VSRError: there is no protocol of that name.
     """
-    whole = PROTOCOLS.get(name.removesuffix("_given").removesuffix("_made"))
-    for protocol in [whole, *whole.parts()] if whole else []:
-        if protocol.name == name:
-            return protocol
-    raise unknown("protocol", name, PROTOCOLS)
+    whole_name = name.removesuffix("_given").removesuffix("_made")
+    whole = PROTOCOLS.get(whole_name) or _own(whole_name)
+    if whole is not None:
+        for protocol in (whole, *whole.parts()):
+            if protocol.name == name:
+                return protocol
+    raise VSRError(
+        f"{unknown('protocol', name, PROTOCOLS)} A test can also define its own: "
+        "{channel: y, border: 4} has the name y_border4."
+    )
+
+
+def _own(name: str) -> Protocol | None:
+    """Return the protocol that a name such as `y_border4` spells out; None for any other name."""
+    definition = OwnProtocol.from_name(name)
+    if definition is None:
+        return None
+    phrases = ["luma" if definition.channel == "y" else "RGB"]
+    if definition.border:
+        phrases.append(f"without a border of {definition.border} px")
+    else:
+        phrases.append("whole frame")
+    if definition.frames == "centre":
+        phrases.append("only the centre frame")
+    elif definition.skip:
+        phrases.append(f"all frames but {definition.skip} at each end")
+    else:
+        phrases.append("all frames")
+    if definition.mirrored:
+        phrases.append("restored forwards and then backwards")
+    return Protocol(name, **definition.model_dump(), source=", ".join(phrases))
 
 
 def with_parts(protocols: Sequence[Protocol], time_scale: int) -> list[Protocol]:
@@ -292,7 +321,9 @@ def check_mirrored(protocols: Sequence[Protocol], mirrored: bool, test: str) -> 
         )
     if mirrored not in names:
         needed = "only forwards" if mirrored else "forwards and then backwards"
+        is_own = names[not mirrored] not in PROTOCOLS
+        alternative = f", or the protocol's `mirrored` to {str(mirrored).lower()}" if is_own else ""
         raise VSRError(
             f"the protocol {names[not mirrored]!r} of '{test}' scores clips that were restored "
-            f"{needed}: set its `passes.mirrored` to {str(not mirrored).lower()}."
+            f"{needed}: set its `passes.mirrored` to {str(not mirrored).lower()}{alternative}."
         )

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from pydantic import BeforeValidator, ConfigDict, Field, FiniteFloat
 
 from pipelines.params.base import Name, Names, Strict, Term
+from pipelines.params.protocols import ProtocolName
 
 Subject = Literal["data", "steps", "seeds"]
 
@@ -45,7 +46,7 @@ class Claim(Strict):
     corpus: Name | None = None
     degradation: Name
     metric: Term
-    protocol: Term | None = None
+    protocol: ProtocolName | None = None
     subject: Annotated[list[Subject], _ONE_OR_MORE] = []
     published: PublishedFigures | None = None
     note: str | None = None

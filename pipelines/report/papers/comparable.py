@@ -130,6 +130,10 @@ def _of_the_protocol(cell: Cell, protocol: str) -> list[str]:
             f"protocol {protocol} scores "
             f"{'all frames' if scored.frames == 'all' else 'the centre frame'}, the papers do not"
         ]
+    # The papers mirror the clips exactly where they score only the centre frame: on Vimeo-90K.
+    if key is not None and scored.mirrored != (scored.frames == "centre"):
+        passes = "forwards and then backwards" if scored.mirrored else "only forwards"
+        return [f"protocol {protocol} restores clips {passes}, the papers do not"]
     return []
 
 

@@ -18,6 +18,7 @@ from pydantic import (
 from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, Term, is_path, optional
 from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.optimisation import Learning, Losses, Precision
+from pipelines.params.protocols import Protocols
 
 PIPELINE = "pipeline"
 """The `network` of entries in `starts` that are pretrained diffusion pipelines."""
@@ -425,7 +426,7 @@ class Test(Strict):
 
     split: Split
     passes: Passes
-    protocols: Choices
+    protocols: Protocols
     metrics: Choices
     keep_frames: bool | None = optional()
     sparse: dict[Term, PositiveInt] | None = optional()

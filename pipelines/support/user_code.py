@@ -136,6 +136,15 @@ class Repository:
 _repository = functools.cache(Repository)
 
 
+def source_files(reference: str, root: Path) -> list[Path]:
+    """The file of a user's class or function, and the files around it that it imports.
+
+    The list is empty for an installed module. Raises like `file_of`.
+    """
+    file = file_of(split(reference)[0], root)
+    return list(_repository(file).files.values()) if file else []
+
+
 @contextmanager
 def importable(place: str, root: Path) -> Iterator[str]:
     """Yield the name by which a place can be imported within the block. Raises like `file_of`."""

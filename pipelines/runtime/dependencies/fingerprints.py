@@ -18,7 +18,7 @@ import filelock
 
 from pipelines import params
 from pipelines.params import inheritance
-from pipelines.runtime.dependencies import code_deps, imports, named_files
+from pipelines.runtime.dependencies import code_deps, imports, named_files, of_own_code
 from pipelines.support import atomic, checkout, user_code
 from pipelines.support.errors import VSRError
 
@@ -29,6 +29,8 @@ FOLDER = Path("data/code")
 NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "parallax.json"
 RECIPES, PROFILES = FOLDER / "recipes", FOLDER / "profiles"
 """Folders with the fingerprints of the degradation steps that each recipe or profile uses."""
+PRIORS, STARTS = FOLDER / "priors", FOLDER / "starts"
+"""Folders with the fingerprints of the user's code in each entry of `priors` and `starts`."""
 
 METRIC = "metrics."
 """The prefix of a workspace's own metric in a fingerprint of `scoring`."""
@@ -40,7 +42,7 @@ _checked: dict[Path, tuple[dict[Path, bytes], dict[str, str]]] = {}
 
 def is_fingerprint(path: Path) -> bool:
     """Whether a path, relative to the workspace, is that of a fingerprint."""
-    return path == PARALLAX or path.parent in (NETWORKS, STAGES, RECIPES, PROFILES)
+    return path == PARALLAX or path.parent in (NETWORKS, STAGES, RECIPES, PROFILES, PRIORS, STARTS)
 
 
 def scoring(loaded: params.Params, corpus: str) -> str:
@@ -74,7 +76,7 @@ def content(path: Path, root: Path) -> bytes:
 
 def _other_inputs(path: Path, files: Iterable[Path], root: Path) -> dict[str, str]:
     """The entries of a fingerprint besides its source `files`: inherited keys and data files."""
-    if path.parent == PROFILES:
+    if path.parent in (PROFILES, RECIPES, PRIORS, STARTS):
         return _of_profiles(root).get(path, {})
     own = root / checkout.NETWORKS
     if path.parent == NETWORKS and (own / f"{path.stem}.py").is_file():
@@ -185,14 +187,21 @@ def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
         return {}
     loaded = params.load(root / "params.yaml")
     recipes: dict[str, params.Recipe] = {params.GIVEN: [], params.RENDERED: [], **loaded.recipes}
-    return {
-        RECIPES / f"{name}.json": code_deps.modules_of_recipe(steps)
-        for name, steps in recipes.items()
-    } | {
-        PROFILES / f"{method}.{name}.json": code_deps.modules_of_profile(profile)
-        for method, profiles in loaded.methods.items()
-        for name, profile in profiles.items()
-    }
+    only_own_code: dict[Path, frozenset[str]] = {}
+    for folder, names in (PRIORS, loaded.priors), (STARTS, loaded.starts):
+        only_own_code |= {folder / f"{name}.json": frozenset() for name in names}
+    return (
+        only_own_code
+        | {
+            RECIPES / f"{name}.json": code_deps.modules_of_recipe(steps)
+            for name, steps in recipes.items()
+        }
+        | {
+            PROFILES / f"{method}.{name}.json": code_deps.modules_of_profile(profile)
+            for method, profiles in loaded.methods.items()
+            for name, profile in profiles.items()
+        }
+    )
 
 
 def _of_profiles(root: Path) -> dict[Path, dict[str, str]]:
@@ -203,14 +212,22 @@ def _of_profiles(root: Path) -> dict[Path, dict[str, str]]:
     if not (root / params.FILES["methods"]).is_file():
         return {}
     entries = {}
-    for method, profiles in params.load(root / "params.yaml").methods.items():
+    loaded = params.load(root / "params.yaml")
+    for folder, owners in (
+        (RECIPES, loaded.recipes),
+        (PRIORS, loaded.priors),
+        (STARTS, loaded.starts),
+    ):
+        for name, owner in owners.items():
+            entries[folder / f"{name}.json"] = of_own_code.inside(owner, root)
+    for method, profiles in loaded.methods.items():
         is_own = not (checkout.CODE / "models" / f"{method}.py").is_file()
         for name, profile in profiles.items():
             entry = named_files.of_options(profile.options, root) if is_own else {}
             training = profile.training
             if training and (training.inherits or training.within_shots is not None):
                 entry[params.FILES["methods"].as_posix()] = _digest_of(training)
-            entries[PROFILES / f"{method}.{name}.json"] = entry
+            entries[PROFILES / f"{method}.{name}.json"] = entry | of_own_code.inside(profile, root)
     return entries
 
 

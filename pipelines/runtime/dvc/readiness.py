@@ -13,8 +13,10 @@ from functools import partial
 
 from pipelines import params, weights
 from pipelines.degradations.draw import all_steps
+from pipelines.own_code import trials
 from pipelines.params import Params
 from pipelines.params.methods import PIPELINE
+from pipelines.params.own_code import entries_in
 from pipelines.runtime.dvc import integrity
 from pipelines.runtime.dvc.plan import keys, kind
 from pipelines.support import logs
@@ -87,6 +89,7 @@ def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRE
     faults = {}
     for entry in dict.fromkeys(_entry(loaded, stage) for stage in stages if kind(stage) in KINDS):
         try:
+            _try_own_code(loaded, *entry)
             _check_entry(loaded, *entry)
         except VSRError as error:
             faults[entry] = error
@@ -112,6 +115,24 @@ def _entry(loaded: Params, stage: str) -> tuple[str, str]:
     if group == "degrade":
         return "degradations", pair[0]
     return {"start": "starts", "adopt": "baselines", "train": "experiments"}[group], name
+
+
+def _try_own_code(loaded: Params, group: str, name: str) -> None:
+    """Try the user's code in an entry of params.yaml, where the stages will run it."""
+    owner: object = None
+    if group == "degradations":
+        owner = loaded.recipes.get(name)
+    elif group == "priors":
+        owner = loaded.priors[name]
+    elif group == "starts":
+        owner = loaded.starts[name]
+    elif group == "experiments":
+        experiment = loaded.experiments[name]
+        owner = loaded.methods[experiment.method][experiment.profile]
+    if any(entries_in(owner)):
+        from pipelines.runtime import placement
+
+        placement.on_worker(partial(trials.try_all, owner))
 
 
 def _check_entry(loaded: Params, group: str, name: str) -> None:

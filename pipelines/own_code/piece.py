@@ -1,0 +1,285 @@
+"""One function or class of a user, ready to run wherever the work runs."""
+
+from __future__ import annotations
+
+import functools
+import os
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pipelines import params, weights
+from pipelines.own_code import loading
+from pipelines.own_code.loading import OwnCodeError
+from pipelines.params.own_code import OwnCode
+from pipelines.support import files, user_code
+
+if TYPE_CHECKING:
+    from torch import Tensor
+
+    from models.common.foreign.state import Snapshot
+    from pipelines.own_code.generators import GlobalGenerators, Seed
+    from pipelines.own_code.returned import Shape
+
+_lock = threading.RLock()
+"""Threads share the global generators and `sys.modules`, so only one runs a user's code at a time."""
+
+
+def _renew_lock() -> None:
+    global _lock
+    _lock = threading.RLock()
+
+
+os.register_at_fork(after_in_child=_renew_lock)  # the thread that held it is not in the child
+
+
+@dataclass
+class _Loaded:
+    """The code of a piece in this process.
+
+    Attributes:
+        call: the function with its options, or the instance of the class.
+        options: the options that replaced those of the entry.
+        snapshot: the state of `call` before its first use.
+    """
+
+    call: Callable[..., Any]
+    options: Mapping[str, Any]
+    snapshot: Snapshot
+
+
+class Piece:
+    """A user's function or class, as an entry of the params names it.
+
+    Creating a piece imports nothing, and a pickled piece holds none of the code. So a stage can
+    create it on a head node that lacks the code's packages, and send it to the workers::
+
+        piece = Piece(entry, "the degradation step")
+        for clip in clips:
+            piece.reset(seed_of(clip))
+            degraded = piece.tensor(piece(clip), shape=clip.shape)
+
+    All methods raise `OwnCodeError` if the code fails.
+
+    Args:
+        entry: the code and its options.
+        role: what messages call it, e.g. `the loss`. They add the entry's `code`.
+        device: where the code runs. Modules and tensor arguments are moved there.
+        gradients: whether gradients flow through calls, as a loss needs. The parameters of a module
+            are frozen in any case.
+        training: whether a module is in training mode. Some augmentations do nothing otherwise.
+        root: the workspace; by default the current one.
+    """
+
+    def __init__(
+        self,
+        entry: OwnCode,
+        role: str,
+        *,
+        device: str = "cpu",
+        gradients: bool = False,
+        training: bool = False,
+        root: Path | None = None,
+    ) -> None:
+        self.entry = entry
+        self.role = role
+        self.device = str(device)
+        self.gradients = gradients
+        self.training = training
+        self.root = root or (params.ROOT if files.is_remote() else params.find().parent)
+        self._loaded: _Loaded | None = None
+        self._generators: GlobalGenerators | None = None
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self) | {"_loaded": None, "_generators": None}
+
+    def __str__(self) -> str:
+        return f"{self.role} {self.entry.code}"
+
+    def to(self, device: object) -> Piece:
+        """Run on this device from now on, and return the piece. Call `reset` afterwards."""
+        if str(device) != self.device:
+            self.device = str(device)
+            self._loaded = None
+            self._generators = None
+        return self
+
+    def reset(self, seed: Seed = 0, options: Mapping[str, Any] | None = None) -> None:
+        """Begin a clip or sample: undo what earlier calls left in the code, and seed its draws.
+
+        The first reset imports the code, and creates the instance of a class.
+
+        Args:
+            seed: the start of the random draws of all calls until the next reset.
+            options: values that replace options of the entry, such as those drawn from ranges. A
+                class is created anew whenever they change.
+        """
+        from pipelines.own_code import generators
+
+        options = dict(options or {})
+        with _lock:
+            if self._loaded is not None:
+                self._loaded.snapshot.restore()
+            if self._loaded is None or self._loaded.options != options:
+                self._loaded = self._load(options)
+            generators.reseed(self._loaded.snapshot.generators, seed)
+            self._generators = generators.GlobalGenerators(seed, self.device)
+
+    def __call__(self, *arguments: Any, **keywords: Any) -> Any:
+        """Call the code, and return its result unchecked; see `tensor` and `number`.
+
+        It gets copies of tensor arguments on its device, since some code changes them in place.
+        """
+        import torch
+
+        call = self.callable
+        assert self._generators is not None
+        arguments = tuple(map(self._copy_to_device, arguments))
+        keywords = {name: self._copy_to_device(value) for name, value in keywords.items()}
+        mode = nullcontext() if self.gradients else torch.no_grad()
+        with _lock, self._generators.active(), mode, self._guarded("fails"):
+            return call(*arguments, **keywords)
+
+    @property
+    def callable(self) -> Callable[..., Any]:
+        """The instance of the class, or the function with its options. It is loaded if necessary."""
+        if self._loaded is None:
+            self.reset()
+        assert self._loaded is not None
+        return self._loaded.call
+
+    def create(self, *arguments: Any, **keywords: Any) -> Any:
+        """Call the class or function once with further arguments, and return what it makes.
+
+        This is for optimisers and schedulers, whose state belongs to the caller. The entry's options
+        win over `keywords`. Use the object inside `running`.
+        """
+        with self._creating({}) as (code, options):
+            return code(*arguments, **(keywords | options))
+
+    def definition(self) -> Callable[..., Any]:
+        """Import the class or function, and return it, e.g. to inspect its signature."""
+        with self._imported() as code:
+            return code
+
+    @contextmanager
+    def running(self, seed: Seed | None = None) -> Iterator[None]:
+        """Treat the block as this piece's code, e.g. the step of an optimiser that `create` made.
+
+        Args:
+            seed: the start of the random draws in the block; None to draw from the caller's.
+        """
+        from pipelines.own_code.generators import GlobalGenerators
+
+        if seed is None:
+            with self._guarded("fails"):
+                yield
+        else:
+            with _lock, GlobalGenerators(seed, self.device).active(), self._guarded("fails"):
+                yield
+
+    def tensor(
+        self,
+        result: object,
+        shape: Shape,
+        *,
+        within: tuple[float, float] | None = None,
+        finite: bool = True,
+    ) -> Tensor:
+        """Check that a result is a floating-point tensor, and return it.
+
+        Args:
+            result: what the code has returned.
+            shape: the expected shape. A name stands for any size, as in `(1, "C", 32, 32)`.
+            within: the lowest and the highest value that it may hold.
+            finite: whether NaN and infinity are faults. On a GPU, checking values waits for them.
+        """
+        from torch import Tensor
+
+        from pipelines.own_code import returned
+
+        if fault := returned.tensor_fault(result, shape, within, finite):
+            raise self.wrong_result(fault)
+        assert isinstance(result, Tensor)
+        return result
+
+    def number(self, result: Any) -> float:
+        """Check that a result is one number, which may be NaN or infinite, and return it."""
+        from pipelines.own_code import returned
+
+        if not returned.is_number(result):
+            raise self.wrong_result(f"{returned.describe(result)} instead of one number")
+        return float(result.item() if hasattr(result, "item") else result)
+
+    def wrong_result(self, fault: str, remedy: str = "correct that") -> OwnCodeError:
+        """Build the error for a wrong result, with the file and line that returned it.
+
+        Args:
+            fault: the words after "returns", e.g. `3 frames instead of 5`.
+            remedy: what the user should do.
+        """
+        from pipelines.own_code import returned
+
+        line = returned.return_line(self._loaded.call if self._loaded else self.definition())
+        place = f" ({line})" if line else ""
+        return OwnCodeError(f"{self} returns {fault}{place}; {remedy}.")
+
+    def _load(self, replaced: Mapping[str, Any]) -> _Loaded:
+        from torch import nn
+
+        from models.common.foreign.state import Snapshot
+
+        with self._creating(replaced) as (code, options):
+            is_class = isinstance(code, type)
+            call = code(**options) if is_class else functools.partial(code, **options)
+            if isinstance(call, nn.Module):
+                call.to(self.device)
+                call.train(self.training)
+                call.requires_grad_(False)
+        if not callable(call):
+            raise OwnCodeError(f"{self} cannot be called: give the class a method `__call__`.")
+        sources = user_code.source_files(self.entry.code, self.root)
+        return _Loaded(call, replaced, Snapshot(call, set(map(str, sources))))
+
+    @contextmanager
+    def _creating(
+        self, replaced: Mapping[str, Any]
+    ) -> Iterator[tuple[Callable[..., Any], dict[str, Any]]]:
+        """Yield the class or function with its keyword arguments, for the block to call it."""
+        from pipelines.own_code.generators import GlobalGenerators
+
+        options = {**self.entry.options, **replaced}
+        if self.entry.weights:
+            options["weights"] = str(weights.checkpoint(self.entry.weights, self.entry.sha256))
+        # With a fixed seed, a module with random weights is the same on every worker.
+        generators = GlobalGenerators(0, self.device)
+        with self._imported() as code, generators.active(), self._guarded("cannot be created"):
+            yield code, loading.keywords(code, options)
+
+    @contextmanager
+    def _imported(self) -> Iterator[Callable[..., Any]]:
+        from pipelines.own_code.generators import GlobalGenerators
+
+        files.enter_workspace()
+        with (
+            _lock,
+            GlobalGenerators(0, self.device).active(),  # some modules seed them when imported
+            self._guarded("cannot be loaded"),
+            loading.imported(self.entry.code, self.root) as code,
+        ):
+            yield code
+
+    @contextmanager
+    def _guarded(self, failure: str) -> Iterator[None]:
+        with loading.explained(f"{self} {failure}"):
+            yield
+
+    def _copy_to_device(self, value: Any) -> Any:
+        import torch
+
+        if not isinstance(value, torch.Tensor):
+            return value
+        return value.to(self.device, memory_format=torch.contiguous_format, copy=True)

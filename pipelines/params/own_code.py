@@ -1,0 +1,86 @@
+"""The keys that name a user's code. Every kind of such code has a schema based on `OwnCode`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import PurePosixPath
+from typing import Annotated, Any, ClassVar, Self
+
+from pydantic import AfterValidator, BaseModel, Field, model_validator
+
+from pipelines.params.base import Strict, is_path, optional
+
+
+def check_reference(reference: str) -> str:
+    """Return the name of a user's class or function, or raise `ValueError` if it has another form."""
+    if reference.endswith(".py") or not re.fullmatch(r"(.+\.py:|\w+(\.\w+)*[.:])\w+", reference):
+        raise ValueError("write package.module.Class or path/to/file.py:Class")
+    return reference
+
+
+def _check_inside_workspace(path: str) -> str:
+    parts = PurePosixPath(path).parts
+    if not parts or path.startswith(("/", "~")) or ".." in parts:
+        raise ValueError("write a path inside the workspace, such as kernels/sinc.txt")
+    return path
+
+
+WorkspacePath = Annotated[str, AfterValidator(_check_inside_workspace)]
+
+
+class OwnCode(Strict):
+    """A function or class of your own, or of an installed package."""
+
+    trial: ClassVar[str | None] = None
+    """The function by which the stage `check` tries this kind of code, as `module:function`.
+
+    It is called on a worker as `function(entry, owner)`, where the owner is the recipe, prior,
+    profile, start or test that contains the entry. It raises `VSRError` if the code is faulty.
+    Without a trial, the code is only imported.
+    """
+
+    code: Annotated[str, AfterValidator(check_reference)]
+    """`file.py:name` with a path from the workspace, or `package.module.name`."""
+    options: dict[str, Any] = {}
+    """Keyword arguments. A class is created with them, and a function gets them in every call."""
+    files: list[WorkspacePath] | None = optional()
+    """Files or folders that the code reads through a library that bypasses Python, such as OpenCV.
+    Other files are noticed without this key."""
+    weights: str | None = None
+    """The name of published weights, or a path, which has a `/` or begins with `.` or `~`. The code
+    gets the file's path as the option `weights`."""
+    sha256: Annotated[str, Field(pattern="^[0-9a-f]{8,64}$")] | None = None
+    """At least the first 8 digits of the checksum of a file of `weights`."""
+
+    @model_validator(mode="after")
+    def _check_sha256(self) -> Self:
+        is_file = self.weights is not None and is_path(self.weights)
+        if is_file and self.sha256 is None:
+            raise ValueError(
+                f"weights {self.weights!r} are a file: add its `sha256`, which "
+                f"`sha256sum {self.weights}` prints"
+            )
+        if not is_file and self.sha256 is not None:
+            raise ValueError("`sha256` is only for weights from a file: remove it")
+        return self
+
+    @property
+    def code_name(self) -> str:
+        """The name of the function or class without its file or module, e.g. `SGD`."""
+        return re.split("[.:]", self.code)[-1]
+
+
+def entries_in(value: object) -> Iterator[OwnCode]:
+    """Yield every `OwnCode` inside a part of the params, such as a recipe or a profile."""
+    if isinstance(value, OwnCode):
+        yield value
+    elif isinstance(value, BaseModel):
+        for field in vars(value).values():
+            yield from entries_in(field)
+    elif isinstance(value, Mapping):
+        for item in value.values():
+            yield from entries_in(item)
+    elif isinstance(value, list | tuple):
+        for item in value:
+            yield from entries_in(item)

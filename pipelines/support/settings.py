@@ -53,6 +53,25 @@ def integer(
     return Setting(name, default, int, expected, lambda text: int(text) >= least)
 
 
+_ON = ("true", "yes", "on")
+_OFF = ("0", "false", "no", "off")
+
+
+def switch(name: str, default: Default) -> Setting[bool, Default]:
+    """Declare a variable that is on (1, true, yes, on) or off (0, false, no, off), in any case."""
+    expected = "1 or 0 (true, yes, on, false, no and off work too)"
+    return Setting(name, default, _is_on, expected, _is_switch)
+
+
+def _is_switch(text: str) -> bool:
+    word = text.strip().lower()
+    return word.isdecimal() or word in _ON or word in _OFF
+
+
+def _is_on(text: str) -> bool:
+    return text.strip().lower() not in _OFF
+
+
 def _folders(text: str) -> list[Path]:
     return [Path(name) for name in text.split(os.pathsep) if name]
 
@@ -101,23 +120,17 @@ NODE_CACHE = Setting(
     lambda text: 1 <= float(text) * 1e9 < math.inf,
 )
 # 1 if all nodes see the workspace and the weights at the same paths, so that they copy no files.
-SHARED_DISK = Setting("VSR_SHARED_DISK", False, lambda text: text == "1")
+SHARED_DISK = switch("VSR_SHARED_DISK", default=False)
 # The most GB of restored frames that wait in TMPDIR under `vsr restore --cluster`.
 SPOOL = Setting(
     "VSR_SPOOL", 8.0, float, "a size in GB, above 0", lambda text: 1 <= float(text) * 1e9 < math.inf
 )
 # 0 runs DVC and Ray without the patches that only save time.
-SHORTCUTS = Setting(
-    "VSR_SHORTCUTS",
-    True,
-    lambda text: text == "1",
-    "0 to run DVC and Ray unpatched, or unset it",
-    lambda text: text in ("0", "1"),
-)
+SHORTCUTS = switch("VSR_SHORTCUTS", default=True)
 # 1 shows the traceback of every error, as `--debug` does.
-DEBUG = Setting("VSR_DEBUG", False, lambda text: text == "1")
+DEBUG = Setting("VSR_DEBUG", False, _is_on)  # refuses no value: it is read while errors are printed
 # 1 runs all work of a stage in the stage's own process, without Ray, as `vsr debug` does.
-IN_PROCESS = Setting("VSR_IN_PROCESS", False, lambda text: text == "1")
+IN_PROCESS = switch("VSR_IN_PROCESS", default=False)
 # On a cluster's head: the folder in which submitted jobs run.
 JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)  # `runtime/job.py` cannot import it, and repeats it
 
@@ -129,7 +142,7 @@ TRAIN_CPUS = integer("VSR_TRAIN_CPUS", None)
 # halved until it fits into the GPU.
 TRAIN_MICROBATCH = integer("VSR_TRAIN_MICROBATCH", None)
 # 1 shards the optimiser's state across the training processes, which saves memory.
-TRAIN_SHARDED = integer("VSR_TRAIN_SHARDED", None, "1, or 0 for no sharding", least=0)
+TRAIN_SHARDED = switch("VSR_TRAIN_SHARDED", default=None)
 # Where trainings copy their checkpoints, such as `s3://bucket/prefix`, to resume when the driver's
 # disk is lost.
 CHECKPOINTS = Setting("VSR_CHECKPOINTS", None, str)
@@ -145,7 +158,7 @@ DATA = Setting("VSR_DATA", (), _folders)
 # A folder of your own networks, outside a workspace. A workspace always uses its `networks/`.
 NETWORKS = Setting("VSR_NETWORKS", None, str)  # read by `models.common.registry`
 # 1 downloads nothing, and says at once what is missing.
-OFFLINE = Setting("VSR_OFFLINE", False, lambda text: text == "1")
+OFFLINE = switch("VSR_OFFLINE", default=False)
 
 # The most pixels of an input frame. The default equals 16384×8192.
 MAX_PIXELS = Limit("VSR_MAX_PIXELS", 2**27, "pixels")
@@ -167,10 +180,12 @@ OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
 # Internal: the workspace whose cells and footage the running command has already recorded.
 REFRESHED = Setting("VSR_REFRESHED", None, str)
 # Internal: set for the stages of `dvc repro --force`, which reuse no finished work.
-FORCED = Setting("VSR_FORCED", False, lambda text: text == "1")
+FORCED = switch("VSR_FORCED", default=False)
 # Internal: the scratch workspace of `vsr repro --trial`.
 TRIAL = Setting("VSR_TRIAL", None, str)
 # Internal: socket of the fork server. The server and its client are scripts that read it directly.
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)
 # Internal: set for forked stages whose cluster is the user's, and so may lack this code.
-SEND_CODE = Setting("VSR_SEND_CODE", False, lambda text: text == "1")
+SEND_CODE = switch("VSR_SEND_CODE", default=False)
+# Internal: the git branch, as JSON, for a job or a DVC experiment, which run on a detached HEAD.
+BRANCH = Setting("VSR_BRANCH", None, str)

@@ -23,6 +23,7 @@ PUBLIC = DECLARED - {
     "VSR_FORCED",
     "VSR_SEND_CODE",
     "VSR_TRIAL",
+    "VSR_BRANCH",
 }
 OF_SCRIPTS = {
     f"VSR_{name}"
@@ -61,6 +62,11 @@ def test_the_code_uses_only_declared_variables():
         (settings.GPU_SHARE, "0.5", 0.5),
         (settings.SHORTCUTS, "0", False),
         (settings.OFFLINE, "1", True),
+        (settings.OFFLINE, "true", True),
+        (settings.IN_PROCESS, "Yes ", True),
+        (settings.SHORTCUTS, "OFF", False),
+        (settings.TRAIN_SHARDED, "false", False),
+        (settings.DEBUG, "verbose", True),
         (settings.WEIGHTS, "a::b", [Path("a"), Path("b")]),
     ],
 )
@@ -78,7 +84,7 @@ def test_a_variable_is_read_at_every_use(monkeypatch, setting, text, value):
         (settings.GPUS, ["-1", "all"], "a whole number of GPUs, or to 0 for the CPU"),
         (settings.GPU_SHARE, ["0", "1.1", "nan", "half"], "a number above 0 and at most 1"),
         (settings.NODE_CACHE, ["0", "inf"], "the size of the file cache on a node in GB, above 0"),
-        (settings.SHORTCUTS, ["no"], "0 to run DVC and Ray unpatched, or unset it"),
+        (settings.OFFLINE, ["maybe"], "1 or 0 (true, yes, on, false, no and off work too)"),
         (settings.MAX_UNPACKED_GB, ["1TB"], "a number of gigabytes"),
     ],
 )

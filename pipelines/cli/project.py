@@ -205,7 +205,7 @@ def report(
 
     from pipelines import params
     from pipelines.report.render import formats, page
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.dvc import freshness, workspace_lock
 
     root = params.workspace()
     loaded = params.load()
@@ -217,7 +217,8 @@ def report(
         return _print_latex(loaded, root, latex)
     if tables:
         return formats.show_tables(loaded, _current(loaded, root), Console())
-    marked = page.publish(loaded, root, freshness.load_results(root))
+    with workspace_lock.hold(root, "vsr report", workspace_lock.REPORT):
+        marked = page.publish(loaded, root, freshness.load_results(root))
     cells = freshness.without_outdated(marked, loaded)
     formats.show_tables(loaded, cells, Console())
     _show_answers(loaded, cells, root)

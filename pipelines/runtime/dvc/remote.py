@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from pipelines.runtime import shortcuts
-from pipelines.runtime.dvc import lockfile, sources
+from pipelines.runtime.dvc import dvc_lock, lockfile, sources
 from pipelines.runtime.dvc.cache import Cache, remote_error, retry
 from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_graph import REFRESHED, StageGraph
@@ -67,7 +67,7 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
     left = {name for name in stages if StageName(name).group not in REFRESHED}
     order = [name for name in TopologicalSorter(graph).static_order() if name in left]
     # The run cache looks for dvc.yaml in the working directory.
-    with _pulling, chdir(root), _open_repo(root) as repo, repo.lock:
+    with _pulling, chdir(root), _open_repo(root) as repo, dvc_lock.hold(repo):
         if first:
             with suppress(RunCacheNotSupported):  # as for a remote on HTTP; dvc.lock still serves
                 retry(partial(_pull_run_cache, repo))

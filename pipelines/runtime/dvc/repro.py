@@ -29,6 +29,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import (
     cells_file,
     data_checks,
+    dvc_lock,
     readiness,
     remote,
     report_state,
@@ -194,7 +195,7 @@ def repro(
                 upload(stage)
             return status
 
-        with display(graph, everything, times, jobs) as shown:
+        with dvc_lock.announcing_others(root), display(graph, everything, times, jobs) as shown:
             failed, skipped = _run(graph, todo, jobs, reproduce, shown)
             if reported:
                 report_state.invalidate(root)  # the other methods' results may be outdated now

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
@@ -12,12 +11,11 @@ from typing import TYPE_CHECKING
 from pipelines import params
 from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, sources
+from pipelines.runtime.dvc import cells_file, dvc_lock, sources
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
-    from dvc.repo import Repo
     from dvc.stage import PipelineStage
 
 
@@ -55,8 +53,7 @@ class StageGraph:
             VSRError: DVC cannot compare them.
         """
         stages = {name: self._stages[name] for name in names}
-        with self._translate_errors(), self._repo.lock:
-            _remove_damaged_locks(self._repo)
+        with self._translate_errors(), dvc_lock.hold(self._repo):
             reasons = {
                 name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
             }
@@ -151,17 +148,6 @@ class StageGraph:
                 f"DVC cannot read the stages of {self._root}: "
                 f"{' '.join(str(error).split())}{advice}."
             ) from error
-
-
-def _remove_damaged_locks(repo: Repo) -> None:
-    """Delete DVC's `rwlock` file if it is invalid JSON, because DVC was killed writing it."""
-    locks = Path(repo.tmp_dir, "rwlock")
-    try:
-        json.loads(locks.read_text())
-    except FileNotFoundError:
-        pass
-    except ValueError:
-        locks.unlink()
 
 
 def _name(stage: PipelineStage) -> str:

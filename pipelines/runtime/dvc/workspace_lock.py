@@ -14,22 +14,26 @@ from pathlib import Path
 
 log = logging.getLogger(__name__)
 
-_LOCK = Path(".vsr") / "command.lock"
+COMMANDS = Path(".vsr/command.lock")
+"""The lock of commands that run stages, or that change what stages read."""
+REPORT = Path(".vsr/report.lock")
+"""The lock of `report/`. It is separate, so that `vsr report` works during a long `vsr repro`."""
 
 
 @contextmanager
-def hold(root: Path, command: str) -> Iterator[int]:
+def hold(root: Path, command: str, file: Path = COMMANDS) -> Iterator[int]:
     """Hold the workspace's lock during the block, waiting for it if necessary.
 
     Args:
         root: the workspace.
         command: the name of this command, shown by commands that wait for the lock.
+        file: which lock, `COMMANDS` or `REPORT`.
 
     Yields:
         The file descriptor of the lock. The system releases the lock once this process and every
         process that inherited the descriptor have closed it or ended.
     """
-    path = root / _LOCK
+    path = root / file
     path.parent.mkdir(exist_ok=True)
     with path.open("a+") as lock:
         try:

@@ -1,0 +1,105 @@
+"""Waits for the lock that DVC's commands take on a repository, and says so.
+
+DVC's own notice appears only on a terminal and names no command. This lock is not dvc.lock, the
+file that records results.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import logging
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import psutil
+
+from pipelines.runtime.ray.periodic import repeating
+
+if TYPE_CHECKING:
+    from dvc.repo import Repo
+
+log = logging.getLogger(__name__)
+
+QUIET_SECONDS = 2.0
+"""A shorter wait is not announced."""
+
+_LOCK = Path(".dvc/tmp/lock")
+"""The locked file. It contains the process id of its last holder."""
+_PATHS_IN_USE = Path(".dvc/tmp/rwlock")
+"""DVC's list of the paths that running stages read and write."""
+
+
+@contextmanager
+def hold(repo: Repo) -> Iterator[None]:
+    """Hold the lock of a repository that was opened with `_wait_for_lock`, during the block."""
+    root = Path(repo.root_dir)
+    notice = threading.Timer(QUIET_SECONDS, lambda: _announce(_holder(root)))
+    notice.daemon = True
+    with ExitStack() as stack:
+        notice.start()
+        try:
+            stack.enter_context(repo.lock)
+        finally:
+            notice.cancel()
+        if has_damaged_paths(root):
+            (root / _PATHS_IN_USE).unlink()
+        yield
+
+
+def has_damaged_paths(root: Path) -> bool:
+    """Whether a kill or a full disk has cut off DVC's list of paths in use, which stops all stages.
+
+    The answer is certain only while the lock is held. `hold` deletes a damaged list.
+    """
+    try:
+        json.loads((root / _PATHS_IN_USE).read_bytes())
+    except FileNotFoundError:
+        return False
+    except ValueError:
+        return True
+    return False
+
+
+@contextmanager
+def announcing_others(root: Path) -> Iterator[None]:
+    """Name each other command that holds the lock during the block, while our children wait."""
+    announced: set[psutil.Process] = set()
+
+    def look() -> None:
+        holder = _holder(root)
+        if holder and holder not in announced and not _is_ours(holder):
+            announced.add(holder)
+            _announce(holder)
+
+    with repeating(look, QUIET_SECONDS):
+        yield
+
+
+def _holder(root: Path) -> psutil.Process | None:
+    """The process that holds the lock; None if it is free, or the process is on another machine."""
+    try:
+        with (root / _LOCK).open() as file:
+            try:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return psutil.Process(int(file.read()))
+    except (OSError, ValueError, psutil.Error):
+        pass
+    return None
+
+
+def _is_ours(process: psutil.Process) -> bool:
+    """Whether a process is this one or was started by it. One that has ended counts too."""
+    try:
+        return psutil.Process() in (process, *process.parents())
+    except psutil.Error:
+        return True
+
+
+def _announce(holder: psutil.Process | None) -> None:
+    process = f" (process {holder.pid})" if holder else ""
+    log.warning(f"waiting for another command{process} to release DVC's lock on this workspace")

@@ -30,21 +30,43 @@ def numbered_clips(place: Place, name: str) -> list[str]:
     Raises:
         VSRError: the file cannot be read, or is larger than `limits.LIST_BYTES`.
     """
-    data = place.head(name, limits.LIST_BYTES.most + 1)
-    limits.LIST_BYTES.check(len(data), f"the list {place / name} is too long")
     clips: list[str] = []
-    for line in _INVISIBLE.sub("", _decode(data)).splitlines():
+    for line in _lines(place, name):
         fields = re.findall(r"""[^\s,;"']+""", line.partition("#")[0])
         if not fields:
             continue
         if not clips and not re.search(r"[\d/]", fields[0]):
             log.warning("%s: the line %r is taken for a heading.", place / name, line.strip())
             continue
-        clips.append(re.sub(r"[\\/]+", "/", fields[0]).removeprefix("./").rstrip("/"))
+        clips.append(_clean_path(fields[0]))
     return clips
 
 
-def _decode(data: bytes) -> str:
+def paths(place: Place, name: str) -> list[str]:
+    """Read the first word of each line of the list file `name`: the path of a clip or an image.
+
+    Empty lines and comments are skipped. Raises like `numbered_clips`.
+    """
+    found = []
+    for line in _lines(place, name):
+        words = line.split()
+        if words and not words[0].startswith("#"):
+            found.append(_clean_path(words[0]))
+    return found
+
+
+def _lines(place: Place, name: str) -> list[str]:
+    data = place.head(name, limits.LIST_BYTES.most + 1)
+    limits.LIST_BYTES.check(len(data), f"the list {place / name} is too long")
+    return _INVISIBLE.sub("", decode(data)).splitlines()
+
+
+def _clean_path(text: str) -> str:
+    return re.sub(r"[\\/]+", "/", text).removeprefix("./").rstrip("/")
+
+
+def decode(data: bytes) -> str:
+    """Decode a text file in UTF-8, UTF-16 or UTF-32. Invalid bytes become U+FFFD."""
     encoding = next((encoding for mark, encoding in _MARKS if data.startswith(mark)), None)
     if encoding is None and b"\0" in data[:2]:  # UTF-16 without a mark
         encoding = "utf-16-be" if data[0] == 0 else "utf-16-le"

@@ -15,6 +15,7 @@ from pipelines.clips.corpora import (  # noqa: F401  # importing a layout regist
     pairs,
     rdg,
     reds,
+    selection,
     testsets,
     vimeo90k,
 )
@@ -67,7 +68,9 @@ def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
             for name, split in collage.clips(corpus)
         ]
     else:
-        clips = LAYOUTS[type(corpus)](corpus, places.find(corpus.source, root))
+        clips = LAYOUTS[type(corpus)](
+            selection.located(corpus, root), places.find(corpus.source, root)
+        )
         check_first_frames(clips)
     if not clips:
         raise VSRError(f"{corpus.source} has no clips: give a `source` that has some.")
@@ -89,7 +92,10 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
     """
     if isinstance(corpus, params.Footage | params.Rdg):
         place = places.find(corpus.source, root)
-        clips = rdg.rendered(corpus, place) if corpus.kind == "rdg" else own.rendered(corpus, place)
+        if isinstance(corpus, params.Rdg):
+            clips = rdg.rendered(corpus, place)
+        else:
+            clips = own.rendered(selection.located(corpus, root), place)
         check_first_frames(clips)
         return sorted(clips, key=lambda clip: clip.name)
     if not isinstance(corpus, params.Parallax) or corpus.rendered is None:
@@ -126,7 +132,7 @@ def list_given_with_truth(
     """List the clips of `list_given` as (LR, HR) pairs; HR is None for unpaired footage."""
     if not isinstance(corpus, params.Pairs | params.Unpaired):
         return []
-    clips = pairs.with_truth(corpus, places.find(corpus.source, root))
+    clips = pairs.with_truth(selection.located(corpus, root), places.find(corpus.source, root))
     check_first_frames([lr for lr, _ in clips])
     return sorted(clips, key=lambda pair: pair[0].name)
 

@@ -79,7 +79,18 @@ class Collage(Embedded):
     edited: Annotated[float, Field(ge=0, le=1)] | None = optional()
 
 
-class Footage(Described):
+class OwnClips(Described):
+    """The keys of corpora that are read from your own folders, in whatever layout."""
+
+    images: bool | None = optional()
+    """Take every image, at any depth, as a clip of one frame, as for DIV2K or Set5."""
+    listed_in: str | None = optional()
+    """A text file that names the clips to take, one at the start of each line, such as BasicSR's
+    `meta_info_file`. Its path is absolute or relative to the workspace. Listed clips that are
+    missing get a warning."""
+
+
+class Footage(OwnClips):
     """A corpus of your own clips.
 
     `source` is a folder of video files (`videos`), of folders of PNG frames (`frames`), or of such
@@ -104,7 +115,7 @@ class Footage(Described):
     exclude: list[str] = []
 
 
-class Pairs(Described):
+class Pairs(OwnClips):
     """A corpus of HR clips with matching LR clips, in the subfolders `hr` and `lr` of `source`.
 
     Both hold videos or folders of frames with the same names. The LR clips are the degradation
@@ -118,9 +129,14 @@ class Pairs(Described):
     split: Split | None = None
     splits: dict[str, Split] = {}
     fps: PositiveFloat | None = None
+    exclude: list[str] | None = optional()
+    """The names of HR clips to leave out."""
+    lr_name: Annotated[str, Field(pattern=r"\{\}")] | None = optional()
+    """The name of an LR clip, in which `{}` stands for that of its HR clip, as in `"{}x4"`. Without
+    it, names that differ are paired by similarity, with a warning."""
 
 
-class Unpaired(Described):
+class Unpaired(OwnClips):
     """A corpus of LR footage without ground truth: videos or folders of frames.
 
     It is restored at `scale`, under the degradation `given`. All its clips are test clips.

@@ -8,6 +8,7 @@ with buffers of that size. The HR frames then need no buffers.
 
 from __future__ import annotations
 
+import fnmatch
 import logging
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -15,6 +16,7 @@ from pathlib import PurePosixPath
 
 from pipelines import params, video
 from pipelines.clips import discovery, gbuffers
+from pipelines.clips.corpora import selection
 from pipelines.clips.corpora.clips import (
     FRAMES_FPS,
     Frames,
@@ -46,7 +48,7 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
     """List the clips of a user's own corpus of videos, frames or frames with G-buffers.
 
     Images directly in the place are the frames of one clip. If they differ in size, or without
-    `flat_is_clip`, each is a clip of one frame.
+    `flat_is_clip`, each is a clip of one frame. With the key `images`, so is every image.
 
     Raises:
         VSRError: the place is missing or has no clips, two clips have the same name, a clip has no
@@ -58,8 +60,12 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
             f"fps is given for the videos in {corpus.source}, which have their own rates: "
             "remove it from params.yaml."
         )
+    if corpus.images and corpus.kind != "frames":
+        raise VSRError(f"`images` is set for the {corpus.kind} in {corpus.source}: remove it.")
     sources: dict[str, tuple[str, Frames | Video]]
-    if corpus.kind == "videos":
+    if corpus.images:
+        sources = dict(_single_images(place, corpus.exclude))
+    elif corpus.kind == "videos":
         sources = {
             name: (file, Video(place, file))
             for name, file in video_files(place, corpus.exclude).items()
@@ -85,6 +91,9 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
             }
     if not sources:
         raise no_folders(place)
+    if corpus.listed_in:
+        kept = selection.listed_clips(sources, corpus.listed_in, place, SEPARATOR)
+        sources = {name: sources[name] for name in kept}
     for name in corpus.splits:
         if name not in sources and name not in corpus.exclude:
             raise unknown(f"clip in the splits of {corpus.source}", name, sources)
@@ -94,6 +103,34 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
         SourceClip(name, splits[name], path, fps, location)
         for name, (path, location) in sources.items()
     ]
+
+
+def _single_images(place: Place, exclude: Sequence[str]) -> dict[str, tuple[str, Frames]]:
+    """Make a clip of every image below a place: its path and location, by the clip's name.
+
+    Raises:
+        VSRError: there is no image, two would have one name, or `exclude` names none of them.
+    """
+    found: dict[str, tuple[str, Frames]] = {}
+    for folder in discovery.find(place, "frames", separator=SEPARATOR).values():
+        for stem, file in images(folder.place, folder.files or ()).items():
+            name = f"{folder.name}{SEPARATOR}{stem}" if folder.name else stem
+            path = str(PurePosixPath(folder.path, file))
+            if name in found:
+                raise VSRError(
+                    f"{place / found[name][0]} and {path} would both be the clip {name!r}: "
+                    "rename one."
+                )
+            found[name] = path, Frames(folder.place, (file,))
+    if not found:
+        raise VSRError(f"{place} has no images: give a folder that has some.")
+    for pattern in exclude:
+        matching = fnmatch.filter(found, pattern)
+        if not matching:
+            raise unknown(f"clip to exclude from {place}", pattern, found)
+        for name in matching:
+            del found[name]
+    return found
 
 
 def _splits(corpus: params.Footage, names: Collection[str]) -> dict[str, params.Split]:
@@ -144,6 +181,10 @@ def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
                 f"{place / LR} has {len(lr[name].names)} frames of the clip {name!r} and {place} "
                 f"has {len(hr[name].names)}: render the same frames at both sizes."
             )
+    if corpus.listed_in:
+        kept = selection.listed_clips(hr, corpus.listed_in, place, SEPARATOR)
+        hr = {name: hr[name] for name in kept}
+        lr = {name: lr[name] for name in kept}
     lr_clips, splits = [], _splits(corpus, hr)
     for name, location in lr.items():
         provenance: dict[str, object] = {

@@ -40,7 +40,7 @@ def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceCl
     entry = stated(corpus)
     if entry.frames or entry.size or entry.offset or entry.offsets:
         return [pair.hr for pair in _pairs(corpus, place)[0]]
-    return _footage(corpus, place, corpus.hr)
+    return _hr_clips(corpus, place)
 
 
 def given(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceClip]:
@@ -108,16 +108,20 @@ class _Pair:
 
 def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
     """Pair the corpus's LR and HR clips by name; also return notes on inexact name matches."""
-    hr = {clip.name: clip for clip in _footage(corpus, place, corpus.hr)}
-    lr = {
-        clip.name: clip
-        for clip in _footage(corpus.model_copy(update={"splits": {}}), place, corpus.lr)
-    }
-    lr_names = matching.by_name(lr, hr)
-    unmatched = (
-        (corpus.hr, corpus.lr, hr.keys() - lr_names),
-        (corpus.lr, corpus.hr, lr.keys() - lr_names.values()),
-    )
+    hr = {clip.name: clip for clip in _hr_clips(corpus, place)}
+    # These keys name HR clips, whose LR clips may have other names.
+    of_lr = corpus.model_copy(update={"splits": {}, "listed_in": None})
+    lr = {clip.name: clip for clip in _footage(of_lr, place, corpus.lr)}
+    if corpus.lr_name:
+        expected = {name: corpus.lr_name.replace("{}", name) for name in hr}
+        lr_names = {name: lr_name for name, lr_name in expected.items() if lr_name in lr}
+        notes = []
+    else:
+        lr_names = matching.by_name(lr, hr)
+        notes = matching.name_notes(lr_names)
+    unmatched = [(corpus.hr, corpus.lr, hr.keys() - lr_names)]
+    if not (corpus.listed_in or corpus.exclude):
+        unmatched.append((corpus.lr, corpus.hr, lr.keys() - lr_names.values()))
     for has, lacks, names in unmatched:
         if names:
             raise VSRError(
@@ -129,7 +133,17 @@ def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
         if name not in hr:
             raise unknown(f"clip in the offsets of {corpus.source}", name, hr)
     pairs = for_each(lambda name: _pair(hr[name], lr[lr_names[name]], entry, place), hr)
-    return pairs, matching.name_notes(lr_names)
+    return pairs, notes
+
+
+def _hr_clips(corpus: params.Pairs, place: Place) -> list[SourceClip]:
+    """List the HR clips of a corpus of pairs, except those that it excludes."""
+    found = _footage(corpus, place, corpus.hr)
+    excluded = set(corpus.exclude or ())
+    # It is no error: many copies of REDS have the test clips in a folder of their own.
+    if absent := excluded - {clip.name for clip in found}:
+        log.warning("%s has no %s to exclude.", place / corpus.hr, listed(sorted(absent)))
+    return [clip for clip in found if clip.name not in excluded]
 
 
 def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) -> list[SourceClip]:
@@ -145,11 +159,13 @@ def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) 
     else:
         split, splits, entry, one_clip = None, {}, Aligned(), True
     footage = params.Footage(
-        kind="videos" if has_videos else "frames",
+        kind="videos" if has_videos and not corpus.images else "frames",
         source=str(place),
         split=split or "test",
         splits=splits,
         fps=corpus.fps,
+        images=corpus.images,
+        listed_in=corpus.listed_in,
     )
     source_clips = []
     for clip in own.clips(footage, place, flat_is_clip=one_clip):

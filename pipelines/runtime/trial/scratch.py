@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 from pipelines import params
+from pipelines.clips.corpora import selection
 from pipelines.datasets import locations
 from pipelines.params import Params, inheritance, yaml_files
 from pipelines.runtime import tracking
@@ -114,6 +115,8 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
     for name, corpus in loaded.corpora.items():
         if isinstance(corpus, params.Embedded) or "://" in corpus.source:
             continue
+        if listing := selection.list_file(corpus, root):
+            tree["corpora"][name]["listed_in"] = str(listing)
         if (root / corpus.source).exists():
             tree["corpora"][name]["source"] = str((root / corpus.source).resolve())
         elif (root / "data" / "hr" / name).is_dir():

@@ -1,7 +1,7 @@
 """Stage `start`: makes an initial checkpoint for experiments.
 
-It is a flow network (published, or trained on exact flow), an autoencoder trained on HR clips, or a
-pretrained diffusion pipeline.
+It is a flow network (published, or trained on exact flow), an autoencoder trained on HR clips, a
+pretrained diffusion pipeline, or a method with given weights.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from pipelines.params.methods import PIPELINE
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.errors import VSRError
-from pipelines.training import saved_network
+from pipelines.training import given_weights, saved_network
 from pipelines.training.autoencoder import AUTOENCODER, autoencoding_task
 from pipelines.training.flow import flow_task
 from pipelines.training.loop import Task
@@ -71,7 +71,10 @@ def run(arguments: Namespace) -> None:
     else:
         assert start.weights
         path = weights.checkpoint(start.weights, start.sha256)
-        load = partial(networks.load_as, path, start.network, start.options)
+        options = start.options
+        if start.profile:
+            options = loaded.methods[start.network][start.profile].arguments
+        load = partial(given_weights.load, start, path, start.network, options)
         record |= {
             "run_key": stage.run_key,
             "notes": [f"{start.network} with {weights.describe(start.weights)}"],

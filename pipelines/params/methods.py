@@ -306,6 +306,11 @@ class GivenWeights(Strict):
     """The name of published weights, or a path, which has a `/` or begins with `.` or `~`."""
     sha256: Annotated[str, Field(pattern="^[0-9a-f]{8,64}$")] | None = None
     """At least the first 8 digits of a file's checksum, which ties every result to its content."""
+    key: str | None = optional()
+    """The entry of the file to load, such as BasicSR's `params`, which is also taken if the file
+    lacks the key. By default, averaged weights are preferred."""
+    strict: bool | None = optional()
+    """If false, tensors that the file lacks or has in another shape are not loaded."""
 
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:
@@ -329,11 +334,14 @@ class Start(GivenWeights):
     It is one of: a flow network, either trained here (`training`) on a `corpus` with exact flow or
     given as `weights`; the autoencoder of latent diffusion, trained here on the HR clips of a
     corpus; or a pretrained `pipeline`, whose `weights` are `owner/name@revision` on huggingface.co,
-    or a folder with its `sha256`.
+    or a folder with its `sha256`. With `profile`, it is a whole method with `weights`, which is not
+    tested as a baseline would be.
     """
 
     network: Name
     options: dict[str, Any] = {}
+    profile: Name | None = optional()
+    """A profile of the method `network`, whose options apply in place of `options`."""
     corpus: Name
     training: Schedule | None = None
 

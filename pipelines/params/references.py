@@ -195,6 +195,10 @@ def _check_methods(params: Params, errors: list[str]) -> None:
             _check_known("prior", entry.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
     for key, start in params.starts.items():
         _check_known("corpus", start.corpus, params.corpora, f"starts.{key}")
+        if start.profile:
+            _check_known("method", start.network, params.methods, f"starts.{key}")
+            profiles = params.methods[start.network]
+            _check_known(f"profile of {start.network}", start.profile, profiles, f"starts.{key}")
 
 
 def _check_experiments(params: Params, errors: list[str]) -> None:

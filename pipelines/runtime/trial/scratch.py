@@ -128,6 +128,7 @@ def _used_profiles(methods: dict[str, Any], loaded: Params) -> dict[str, Any]:
     """The profiles that the study's methods name, and those that define a user's network."""
     entries = (*loaded.experiments.values(), *loaded.baselines.values())
     named = {(entry.method, entry.profile) for entry in entries}
+    named |= {(start.network, start.profile) for start in loaded.starts.values() if start.profile}
     used: dict[str, Any] = {}
     for method, profiles in methods.items():
         for name, profile in profiles.items():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Sequence
 from typing import Any
 
@@ -10,10 +9,16 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
 from pipelines.support.errors import unknown
+from pipelines.support.spelling import likely_meant
 
 Schema = dict[str, Any]
+Location = tuple[int | str, ...]
+"""The path to a value, as pydantic gives it: keys, indices, and names of a union's members."""
 
 MAX_SHOWN = 20
+
+_MISSING = ("missing", "union_tag_not_found")
+"""pydantic's types of error for a missing key; the second is for a key such as `op` or `kind`."""
 
 
 def most_important(error: ValidationError) -> ErrorDetails:
@@ -26,23 +31,63 @@ def most_important(error: ValidationError) -> ErrorDetails:
 
 
 def of_entries(error: ValidationError) -> list[ErrorDetails]:
-    """Return the most important validation error of each invalid entry, at most `MAX_SHOWN`.
+    """Choose the validation errors to report, at most `MAX_SHOWN`.
 
-    An invalid value that YAML aliases repeat is reported once.
+    Each invalid entry, such as one experiment, gets its most important error. If that is an unknown
+    key, the entry's missing keys follow, unless the unknown key is a typo of them. An invalid value
+    that YAML aliases repeat is reported once.
     """
-    by_entry: dict[object, ErrorDetails] = {}
-    faults = sorted(error.errors(), key=_rank)
+    errors = error.errors()
+    most_important_by_entry: dict[Location, ErrorDetails] = {}
+    repeats: set[Location] = set()
     seen = set()
-    misspelt = {fault["loc"][:-1] for fault in faults if fault["type"] == "extra_forbidden"}
-    for fault in faults:
+    for fault in sorted(errors, key=_rank):
         location = fault["loc"]
-        identity = (fault["type"], fault["loc"][0], fault["loc"][-1], id(fault["input"]))
-        entry = location[:3] if location[:2] == ("tests", "corpora") else location[:2]
-        aliased = location[0] in ("methods", "recipes") and identity in seen
+        entry = _entry(location)
+        # All aliases of a value are the same Python object.
+        identity = (fault["type"], location[0], location[-1], id(fault["input"]))
+        is_repeat = location[0] in ("methods", "recipes") and identity in seen
         seen.add(identity)
-        if not (fault["type"] == "missing" and location[:-1] in misspelt):
-            by_entry.setdefault(entry, next(iter(by_entry.values())) if aliased else fault)
-    return list({id(fault): fault for fault in by_entry.values()}.values())[:MAX_SHOWN]
+        if entry in most_important_by_entry or _is_misspelt(fault, errors):
+            continue
+        most_important_by_entry[entry] = fault
+        if is_repeat:
+            repeats.add(entry)
+    chosen = []
+    for entry, fault in most_important_by_entry.items():
+        if entry in repeats:
+            continue
+        chosen.append(fault)
+        if fault["type"] == "extra_forbidden" and len(fault["loc"]) > len(entry):
+            chosen += _missing_below(fault["loc"][:-1], errors)[:1]
+    return chosen[:MAX_SHOWN]
+
+
+def _entry(location: Location) -> Location:
+    """The beginning of an error's location that names its entry, such as `experiments.mine`."""
+    return location[:3] if location[:2] == ("tests", "corpora") else location[:2]
+
+
+def _is_misspelt(fault: ErrorDetails, errors: Sequence[ErrorDetails]) -> bool:
+    """Whether this error is about a missing key, and an unknown key beside it is a typo of it."""
+    if fault["type"] != "missing":
+        return False
+    *mapping, key = fault["loc"]
+    for other in errors:
+        is_beside = other["type"] == "extra_forbidden" and list(other["loc"][:-1]) == mapping
+        if is_beside and likely_meant(str(other["loc"][-1]), [str(key)]):
+            return True
+    return False
+
+
+def _missing_below(place: Location, errors: Sequence[ErrorDetails]) -> list[ErrorDetails]:
+    """The errors about keys that are missing at any depth below a place, except misspelt keys."""
+    missing = []
+    for fault in errors:
+        is_below = fault["loc"][: len(place)] == place
+        if is_below and fault["type"] in _MISSING and not _is_misspelt(fault, errors):
+            missing.append(fault)
+    return missing
 
 
 def _rank(fault: ErrorDetails) -> int:
@@ -56,50 +101,90 @@ def sentence(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDetails]
     Args:
         fault: from `of_entries` or `most_important`.
         schema: the JSON schema of the whole file, to look up valid keys.
-        others: all errors of the file, so that keys which one mapping lacks are named together.
+        others: all errors of the file, so that missing keys are named together.
     """
+    if fault["type"] == "extra_forbidden":
+        return _unknown_key(fault, schema)
+    if fault["type"] in _MISSING:
+        return _missing_keys(fault, schema, others)
     keys, _ = _follow(schema, fault["loc"])
     where = ".".join(keys)
-    if fault["type"] == "extra_forbidden":
-        above, nodes = _follow(schema, fault["loc"][:-1])
-        where = ".".join([*above, str(fault["loc"][-1])])
-        valid = {
-            key
-            for node in nodes
-            for option in _options(schema, node)
-            for key in option.get("properties", {})
-        }
-        near = difflib.get_close_matches(str(fault["loc"][-1]).lower(), valid, n=1, cutoff=0.3)
-        hint = (
-            f"did you mean {near[0]!r}?" if near else f"valid keys are {', '.join(sorted(valid))}."
-        )
-        return f"unknown key {where!r}: {hint}"
     if fault["type"] == "union_tag_invalid":
-        tag = str(fault["ctx"]["discriminator"]).strip("'")
         known = [tag.strip().strip("'") for tag in str(fault["ctx"]["expected_tags"]).split(",")]
-        return f"{where}: {unknown(tag, fault['ctx']['tag'], known)}"
-    if fault["type"] == "union_tag_not_found":
-        return (
-            f"the key '{where}.{str(fault['ctx']['discriminator']).strip(chr(39))}' is missing: "
-            "add it."
-        )
-    if fault["type"] == "missing":
-        missing = [
-            repr(other["loc"][-1])
-            for other in others
-            if other["type"] == "missing" and other["loc"][:-1] == fault["loc"][:-1]
-        ]
-        if len(missing) > 1:
-            of = f" of {'.'.join(keys[:-1])!r}" if keys[:-1] else ""
-            return (
-                f"the keys {', '.join(missing[:-1])} and {missing[-1]}{of} are missing: add them."
-            )
-        return f"the key {where!r} is missing: add it."
+        return f"{where}: {unknown(_tag_key(fault), fault['ctx']['tag'], known)}"
     message = fault["msg"].removeprefix("Value error, ")
     return f"{where!r} is {fault['input']!r}: {message[0].lower()}{message[1:]}."
 
 
-def _follow(schema: Schema, location: tuple[int | str, ...]) -> tuple[list[str], list[Schema]]:
+def _tag_key(fault: ErrorDetails) -> str:
+    """The key that selects a member of a union, such as `op` or `kind`, from an error about it."""
+    return str(fault["ctx"]["discriminator"]).strip("'")
+
+
+def _unknown_key(fault: ErrorDetails, schema: Schema) -> str:
+    """Name an unknown key, with the key that was probably meant, or else with all valid ones."""
+    key = str(fault["loc"][-1])
+    above, nodes = _follow(schema, fault["loc"][:-1])
+    valid: set[str] = set()
+    for option in _all_options(schema, nodes):
+        valid.update(option.get("properties", {}))
+    meant = likely_meant(key, valid)
+    hint = f"did you mean {meant!r}?" if meant else f"valid keys are {', '.join(sorted(valid))}."
+    return f"unknown key {'.'.join([*above, key])!r}: {hint}"
+
+
+def _missing_keys(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDetails]) -> str:
+    """Name a missing key together with all others that its mapping, or its whole recipe, lacks."""
+    location = fault["loc"]
+    in_recipe = location[0] == "methods" and location[3:4] == ("training",)
+    if in_recipe:
+        place = location[:4]
+    elif fault["type"] == "missing":
+        place = location[:-1]
+    else:  # pydantic locates a missing `op` or `kind` at its mapping
+        place = location
+    missing = _missing_below(place, others) or [fault]
+    if not place:  # keys of the whole file: each entry below them has a sentence of its own
+        missing = [other for other in missing if len(other["loc"]) == 1]
+
+    if len(missing) == 1:
+        text = f"the key {_describe_key(fault, schema, 0)} is missing: add it"
+    else:
+        above, _ = _follow(schema, place)
+        *names, last = (_describe_key(other, schema, len(above)) for other in missing)
+        owner = f" of {'.'.join(above)!r}" if above else ""
+        text = f"the keys {', '.join(names)} and {last}{owner} are missing: add them"
+    # An inherited key is replaced as a whole, so `inherits` cannot supply the keys inside one.
+    if in_recipe and any(len(other["loc"]) == len(place) + 1 for other in missing):
+        text += ", or start from a complete recipe with a line such as `inherits: basicvsr.small`"
+    return f"{text}."
+
+
+def _describe_key(fault: ErrorDetails, schema: Schema, depth: int) -> str:
+    """Quote a missing key without the first `depth` keys of its path, and list the keys it needs.
+
+    An example is `'optimiser' (with kind, betas, decay)`. So the user need not add the key first to
+    learn what it lacks in turn.
+    """
+    keys, nodes = _follow(schema, fault["loc"])
+    if fault["type"] == "union_tag_not_found":
+        return repr(".".join([*keys[depth:], _tag_key(fault)]))
+    quoted = repr(".".join(keys[depth:]))
+    value = _all_options(schema, nodes)[0]
+    is_list = isinstance(value.get("items"), dict)
+    kinds = _options(schema, value["items"]) if is_list else _all_options(schema, nodes)
+    needed = []
+    for key in kinds[0].get("required", []):
+        tag = kinds[0]["properties"][key].get("const")
+        needed.append(f"{key}: {tag}" if tag else key)
+    if not needed:
+        return quoted
+    example = "e.g. " if len(kinds) > 1 else ""
+    container = "a list, each item " if is_list else ""
+    return f"{quoted} ({container}{example}with {', '.join(needed)})"
+
+
+def _follow(schema: Schema, location: Location) -> tuple[list[str], list[Schema]]:
     """Resolve a pydantic error location to the keys in the file and the schemas at that place.
 
     For unions, pydantic adds the name of the member to the location; such parts are not keys of the
@@ -107,12 +192,14 @@ def _follow(schema: Schema, location: tuple[int | str, ...]) -> tuple[list[str],
     """
     keys, nodes = [], [schema]
     for part in location:
-        options = [option for node in nodes for option in _options(schema, node)]
+        options = _all_options(schema, nodes)
         members = [option for option in options if _is_member(option, part)]
         if members:
             nodes = members
             continue
-        children = [child for option in options for child in _children(option, part)]
+        children = []
+        for option in options:
+            children += _children(option, part)
         if children:
             keys.append(str(part))
             nodes = children
@@ -123,10 +210,16 @@ def _options(schema: Schema, node: Schema) -> list[Schema]:
     """The schemas that a node stands for, with references and unions resolved."""
     if "$ref" in node:
         return _options(schema, schema["$defs"][node["$ref"].rsplit("/", 1)[1]])
-    options = node.get("oneOf") or node.get("anyOf")
-    return (
-        [member for option in options for member in _options(schema, option)] if options else [node]
-    )
+    members = node.get("oneOf") or node.get("anyOf")
+    return _all_options(schema, members) if members else [node]
+
+
+def _all_options(schema: Schema, nodes: Sequence[Schema]) -> list[Schema]:
+    """The `_options` of several nodes in one list."""
+    options = []
+    for node in nodes:
+        options += _options(schema, node)
+    return options
 
 
 def _is_member(option: Schema, part: int | str) -> bool:

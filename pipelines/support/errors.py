@@ -6,6 +6,8 @@ import difflib
 import re
 from collections.abc import Iterable
 
+from pipelines.support.spelling import likely_meant
+
 
 class VSRError(Exception):
     """An error that the user can fix: one sentence that says what is wrong, where, and what to do.
@@ -14,27 +16,27 @@ class VSRError(Exception):
     """
 
 
-MAX_LISTED, MAX_BESIDE_NEAR = 60, 12
-"""The maximum number of valid names that a message lists, without and with a close match.
-
-A longer list is cut to five names, the closest if there are any.
-"""
+MAX_LISTED = 60
+"""The most valid names that a message lists. A longer list is cut to the five closest."""
+MAX_BESIDE_NEAR = 12
+"""The same, for a message that also suggests a name."""
 
 
 def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
-    """Build the error for a misspelt name, suggesting the closest valid one and listing others."""
+    """Build the error for an unknown name. It lists valid names, and corrects a likely typo.
+
+    Args:
+        kind: what the name stands for, e.g. `metric`.
+        name: the name as the user wrote it.
+        known: all valid names.
+    """
     names = sorted(known)
-    by_lower_case = {other.lower(): other for other in names}
-    matches = difflib.get_close_matches(name.lower(), by_lower_case, n=5, cutoff=0.5)
-    near = [by_lower_case[match] for match in matches]
-    near.sort(key=lambda other: sorted(other) != sorted(name))  # transposed letters first
-    hint = f"did you mean {near[0]!r}?" if near else "no known name is similar."
-    listed = (
-        names
-        if len(names) <= (MAX_BESIDE_NEAR if near else MAX_LISTED)
-        else [*(near or names[:5]), f"and {len(names) - len(near or names[:5])} others"]
-    )
-    return VSRError(f"unknown {kind} {name!r}: {hint} Known: {', '.join(listed) or 'none'}.")
+    meant = likely_meant(name, names)
+    hint = f"did you mean {meant!r}?" if meant else "choose another."
+    if len(names) > (MAX_BESIDE_NEAR if meant else MAX_LISTED):
+        closest = difflib.get_close_matches(name, names, n=5, cutoff=0)
+        names = [*closest, f"and {len(names) - len(closest)} others"]
+    return VSRError(f"unknown {kind} {name!r}: {hint} Known: {', '.join(names) or 'none'}.")
 
 
 def check_version(what: str, where: object, found: object, known: int) -> None:

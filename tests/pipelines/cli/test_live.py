@@ -468,7 +468,7 @@ def test_complete_frames_of_a_damaged_stream_are_restored(
         ),
         (planes(1), "- - --raw 16x12:yuv420p@24/0", "--raw is"),
         (planes(1), "- - --raw 0x12:yuv420p@24", "--raw is"),
-        (stream(1), "- - --matrix bt710", "did you mean 'bt709'"),
+        (stream(1), "- - --matrix bt790", "did you mean 'bt709'"),
         (
             stream(1),
             "- - --tile 8 --prior segments",

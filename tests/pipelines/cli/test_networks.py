@@ -418,7 +418,7 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
         ),
         (
             lambda tmp, tiny: ["bicubic", "--precision", "bf16"],
-            "unknown precision 'bf16': did you mean 'bfloat16'",
+            "unknown precision 'bf16': choose another. Known: bfloat16",
         ),
         (
             lambda tmp, tiny: ["bicubic", "--prior", "segments"],

@@ -138,7 +138,7 @@ def test_guessed_colours_are_said_and_can_be_set(vsr: Vsr, tmp_path: Path) -> No
     )
     given = scored(vsr, *words, "--matrix", "bt709", "--range", "full")
     assert given["psnr"] > 48 and not given["said"]
-    assert "did you mean 'bt709'" in error(vsr("score", *words, "--matrix", "709"))
+    assert "did you mean 'bt709'" in error(vsr("score", *words, "--matrix", "bt.709"))
 
 
 def test_unscored_clips_are_counted(vsr: Vsr, tmp_path: Path) -> None:

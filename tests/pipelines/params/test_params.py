@@ -196,7 +196,7 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(
         (
             "\nseem_basicvsr:\n",
             "\nseem_basicvsr:\n  first: {training: {iterations: 9, batch: 4, crop: 24, clip_length: 5}}\n",
-            "'mirror' and 'recompute' of 'seem_basicvsr.first.training' are missing: add them.",
+            "'mirror' and 'recompute' of 'seem_basicvsr.first.training' are missing: add them, or",
         ),
         ("crf: 25", "crf: 77", "crf must be a whole number from 0 to 51"),
         ("scale: 4}]", "scale: 0}]", "'bi_x4.0.scale' is 0"),

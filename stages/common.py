@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import hook, integrity, lineage
+from pipelines.runtime.dvc import hook, integrity, lineage, unrecorded
 from pipelines.support import checkout, logs
 from pipelines.support.cpu import freeze_objects
 from pipelines.support.errors import VSRError
@@ -73,6 +73,9 @@ def main(
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     """Start a stage: compute its run key, load params.yaml and create its work folder.
 
+    If the stage has ended before and DVC failed to record it, its outputs are put back and the
+    process exits with status 0.
+
     Raises:
         VSRError: params.yaml is invalid, DVC does not know the stage, or its code was edited during
             the import.
@@ -89,6 +92,10 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
         )
     integrity.check_inputs(ROOT, stage.inputs)
     lineage.start_work(stage)
+    if unrecorded.restore(stage):
+        end(stage)
+        print(f"{name} had already finished: its outputs are only recorded")
+        raise SystemExit(0)
     return stage, loaded
 
 
@@ -102,15 +109,18 @@ def check_data(*paths: str) -> None:
 
 
 def end(stage: lineage.Stage) -> None:
-    """Finish a stage: check that its inputs did not change, and delete its work folder.
+    """Finish a stage: check that its inputs did not change, and clear its work folder.
 
-    Call it once the outputs are in place.
+    Call it once the outputs are in place. The folder keeps them until DVC has recorded them.
 
     Raises:
         VSRError: an input changed; the outputs are removed.
     """
     lineage.verify_outputs(stage)
-    shutil.rmtree(stage.work, ignore_errors=True)
+    if stage.reusable and "DVC_STAGE" in os.environ:  # nothing records a stage started by hand
+        unrecorded.keep(stage)
+    else:
+        shutil.rmtree(stage.work, ignore_errors=True)
 
 
 def data(*parts: str) -> Path:

@@ -47,6 +47,7 @@ def in_workspace() -> None:
 
         logs.configure()
         hook.prepare(root, words)
+        hook.guard_results(root, words)
         hook.guard_transfers(root, words)
         if "repro" in words and not any(map(_shadows, sys.path)):  # a fork would keep that folder
             _fork_stages()

@@ -6,7 +6,7 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from pipelines.runtime.dvc import lineage
+from pipelines.runtime.dvc import lineage, unrecorded
 
 
 @dataclass(frozen=True)
@@ -24,9 +24,10 @@ def clean(root: Path) -> list[Removed]:
     A stage with missing dependencies has no run key yet, so its folders are kept. While there is
     such a stage, folders that do not record their stage are kept too.
     """
-    work = root / ".vsr" / "work"
+    work = root / lineage.WORK
     if not work.is_dir():
         return []
+    unrecorded.settle(root)
     keys, unknown = lineage.run_keys(root)
     removed = []
     for folder in sorted(folder for folder in work.iterdir() if folder.is_dir()):

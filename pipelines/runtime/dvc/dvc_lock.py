@@ -45,16 +45,24 @@ def hold(repo: Repo) -> Iterator[None]:
             stack.enter_context(repo.lock)
         finally:
             notice.cancel()
-        if has_damaged_paths(root):
+        if _has_damaged_paths(root):
             (root / _PATHS_IN_USE).unlink()
         yield
 
 
-def has_damaged_paths(root: Path) -> bool:
-    """Whether a kill or a full disk has cut off DVC's list of paths in use, which stops all stages.
+def repair(root: Path) -> None:
+    """Delete DVC's list of paths in use if a kill or a full disk has cut it off.
 
-    The answer is certain only while the lock is held. `hold` deletes a damaged list.
+    DVC runs no stage with such a list. `hold` deletes it too.
     """
+    from dvc.repo import Repo
+
+    if _has_damaged_paths(root):  # or another command is writing it, so `hold` looks again
+        with Repo(str(root), _wait_for_lock=True) as repo, hold(repo):
+            pass
+
+
+def _has_damaged_paths(root: Path) -> bool:
     try:
         json.loads((root / _PATHS_IN_USE).read_bytes())
     except FileNotFoundError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import os
 import re
 from collections.abc import Sequence
@@ -9,12 +10,15 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import cells_file, report_state, sources
+from pipelines.runtime import shortcuts
+from pipelines.runtime.dvc import cells_file, dvc_lock, report_state, sources
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
 _FORCE = re.compile(r"--force(-downstream)?|--no-run-cache|-[ipPRsqv]*f[ipPRsqv]*")
 """The options of `dvc repro` that ask for work to be done again."""
+_CHANGE_OUTPUTS = {"repro", "exp", "experiments", "commit", "checkout", "pull"}
+"""The commands of DVC that delete or record the outputs of stages."""
 
 
 def prepare(root: Path, words: Sequence[str]) -> None:
@@ -43,6 +47,33 @@ def prepare(root: Path, words: Sequence[str]) -> None:
             from pipelines.runtime.dvc import freshness
 
             freshness.current_results(root, loaded)
+
+
+def guard_results(root: Path, words: Sequence[str]) -> None:
+    """Keep the command line `words` from losing finished work, and clear up after an earlier one.
+
+    See `unrecorded.py`. Errors are left to DVC, which meets them again.
+    """
+    if not _CHANGE_OUTPUTS.intersection(words) or {"-h", "--help", "--dry"}.intersection(words):
+        return
+    if "repro" in words:
+        with suppress(VSRError):  # the stages report a wrong setting
+            if shortcuts.enabled("dvc"):
+                from pipelines.runtime.shortcuts import dvc_command
+
+                dvc_command.write_atomically()
+    _settle(root)
+    atexit.register(_settle, root)
+
+
+def _settle(root: Path) -> None:
+    from dvc.exceptions import DvcException
+
+    from pipelines.runtime.dvc import unrecorded
+
+    with suppress(DvcException, VSRError, OSError):
+        dvc_lock.repair(root)
+        unrecorded.settle(root)
 
 
 def guard_transfers(root: Path, words: Sequence[str]) -> None:

@@ -25,7 +25,7 @@ import logging
 import os
 import shutil
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -44,7 +44,9 @@ log = logging.getLogger(__name__)
 
 VALIDATE_EVERY = "validate_every"
 """A training param that enters the run key only if validation selects weights or stops early."""
-_STAGE_FILE = "stage"
+WORK = Path(".vsr/work")
+"""The folder with a work folder for each run key."""
+STAGE_FILE = "stage"
 """File in a work folder with the name of its stage."""
 _MAX_EDITS = 3
 """Number of edits that an error message lists."""
@@ -62,6 +64,8 @@ class Stage:
         hashes: DVC's hashes of its other dependencies, by path.
         outs: the paths of its outputs.
         work: the folder for unfinished work.
+        reusable: whether the run key determines the outputs. It does not for a stage that is
+            `always_changed` or has `persist` outputs, which DVC's run cache leaves out too.
     """
 
     name: str
@@ -71,6 +75,7 @@ class Stage:
     hashes: dict[str, str]
     outs: tuple[Path, ...]
     work: Path
+    reusable: bool = True
 
     @property
     def inputs(self) -> dict[str, str]:
@@ -114,9 +119,7 @@ def _as_dvc_sees_it(name: str, root: Path, *unwritten: str) -> Stage:
     from dvc.stage.exceptions import StageNotFound
 
     try:
-        dvc_stage = _load_stage(
-            name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml"))
-        )
+        dvc_stage = _definition(name, root)
         params, hashes, key = _identity(name, dvc_stage, *unwritten)
         outs = tuple(Path(str(out.fs_path)) for out in dvc_stage.outs)
     except FileNotFoundError as error:
@@ -135,7 +138,14 @@ def _as_dvc_sees_it(name: str, root: Path, *unwritten: str) -> Stage:
     # DVC deletes an experiment's copy of the workspace, also when it is interrupted.
     outlives = StageName(name).trains and experiments.NAME in os.environ
     home = experiments.original(root) if outlives else root
-    return Stage(name, root, key, params, hashes, outs, home / ".vsr" / "work" / key)
+    reusable = not dvc_stage.always_changed and not any(out.persist for out in dvc_stage.outs)
+    return Stage(name, root, key, params, hashes, outs, home / WORK / key, reusable)
+
+
+def output_hashes(begun: Stage) -> dict[str, str]:
+    """DVC's hash of each output of a stage, by path. DVC remembers them, and hashes no file twice."""
+    outs = _definition(begun.name, begun.root).outs
+    return {str(out.def_path): str(out.get_hash().value) for out in outs}
 
 
 def run_keys(root: Path) -> tuple[set[str], set[str]]:
@@ -206,7 +216,7 @@ def start_work(begun: Stage) -> None:
     The lock is held until this process ends. If an earlier, killed run of the stage is still
     cleaning up in the folder, this waits for it.
     """
-    path = begun.work / _STAGE_FILE
+    path = begun.work / STAGE_FILE
     if StageName(begun.name).trains and not path.exists():
         with suppress(OSError):  # parallel stages remove their folders
             if any(stage_of(other) == begun.name for other in begun.work.parent.iterdir()):
@@ -230,19 +240,34 @@ def start_work(begun: Stage) -> None:
             os.close(lock)
 
 
+@contextmanager
+def idle(work: Path) -> Iterator[bool]:
+    """Yield whether no other process works in a work folder. If so, none starts during the block."""
+    with ExitStack() as stack:
+        is_idle = True
+        try:
+            file = stack.enter_context((work / STAGE_FILE).open("r+"))
+            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError as error:
+            is_idle = not isinstance(error, BlockingIOError)
+        yield is_idle
+
+
 def is_running(work: Path) -> bool:
     """Whether another process works in a work folder."""
-    try:
-        with (work / _STAGE_FILE).open("r+") as file:
-            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False
+    with idle(work) as is_idle:
+        return not is_idle
 
 
 def stage_of(work: Path) -> str | None:
     """The name of the stage that a work folder belongs to, None if it is not recorded."""
-    return (work / _STAGE_FILE).read_text() if (work / _STAGE_FILE).is_file() else None
+    return (work / STAGE_FILE).read_text() if (work / STAGE_FILE).is_file() else None
+
+
+def _definition(name: str, root: Path) -> PipelineStage:
+    """DVC's stage of that name, as dvc.yaml and params.yaml define it now."""
+    files = b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml"))
+    return _load_stage(name, root, files)
 
 
 @functools.lru_cache(maxsize=1)
@@ -264,7 +289,7 @@ def verify(begun: Stage) -> None:
         f" and {len(edits) - _MAX_EDITS} more" if len(edits) > _MAX_EDITS else ""
     )
     resumable = begun.work.is_dir() and any(
-        path.name != _STAGE_FILE for path in begun.work.iterdir()
+        path.name != STAGE_FILE for path in begun.work.iterdir()
     )
     old = (
         f"resumes the work in {os.path.relpath(begun.work, begun.root)}"

@@ -1,16 +1,13 @@
-"""Moves single stages from and to the DVC remote, while others run.
+"""Downloads single stages from the DVC remote, while others run. `uploads.py` is the other way.
 
-`dvc repro --pull` downloads the whole run cache in every call, and `dvc push` locks out all stages
-until it ends. This module calls the parts of DVC beneath them, if `usable`. Otherwise `vsr repro`
-falls back on those two commands.
+`dvc repro --pull` downloads the whole run cache in every call. This module calls the parts of DVC
+beneath it, if `usable`. Otherwise `vsr repro` falls back on that command.
 """
 
 from __future__ import annotations
 
 import hashlib
 import logging
-import subprocess
-import sys
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import chdir, closing, contextmanager, suppress
@@ -19,15 +16,12 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dvc import dvc_lock, lockfile, sources
 from pipelines.runtime.dvc.cache import Cache, remote_error, retry
 from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_graph import REFRESHED, StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.ray.periodic import repeating
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -39,8 +33,8 @@ log = logging.getLogger(__name__)
 WITHOUT_FRAMES = ("start", "join", "adopt", "train", "score", "measure", "report")
 """The kinds of stages whose outputs are weights, scores and the report."""
 
-_UPLOAD_SECONDS = 2.0
-_pulling = threading.Lock()
+READING = threading.Lock()
+"""Held while a thread reads the stages: DVC can reject a valid dvc.yaml if two do so at once."""
 
 
 def usable() -> bool:
@@ -67,7 +61,7 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
     left = {name for name in stages if StageName(name).group not in REFRESHED}
     order = [name for name in TopologicalSorter(graph).static_order() if name in left]
     # The run cache looks for dvc.yaml in the working directory.
-    with _pulling, chdir(root), _open_repo(root) as repo, dvc_lock.hold(repo):
+    with READING, chdir(root), open_repo(root) as repo, dvc_lock.hold(repo):
         if first:
             with suppress(RunCacheNotSupported):  # as for a remote on HTTP; dvc.lock still serves
                 retry(partial(_pull_run_cache, repo))
@@ -123,13 +117,6 @@ def _pull_cached(repo: Repo, stage: PipelineStage) -> bool:
             stage.save()
             return True
     return False
-
-
-def _forget_folders(repo: Repo) -> None:
-    """Clear DVC's local list of the remote's folders: every transfer would ask for each of them."""
-    from dvc_data.hashfile.db import get_index
-
-    get_index(repo.cloud.get_remote_odb()).clear()
 
 
 def _download(repo: Repo, stage: PipelineStage) -> bool:
@@ -200,7 +187,7 @@ def check_push(root: Path, words: Sequence[str]) -> None:
     """
     from dvc.cli.parser import get_main_parser
 
-    with _open_repo(root) as repo:
+    with open_repo(root) as repo:
         given, _ = get_main_parser().parse_known_args(["push", *words])
         options = ("all_branches", "all_tags", "all_commits", "with_deps", "recursive", "remote")
         with chdir(Path.cwd() if Path.cwd().is_relative_to(root) else root):  # as under `--cd`
@@ -208,10 +195,10 @@ def check_push(root: Path, words: Sequence[str]) -> None:
                 given.targets, force=True, **{name: getattr(given, name) for name in options}
             )
         new = repo.cloud.status(used.get(None, ()), remote=given.remote).new
-        _repair_cache(repo, new, repo.index.stages)
+        repair_cache(repo, new, repo.index.stages)
 
 
-def _repair_cache(repo: Repo, objects: Iterable[Any], stages: Iterable[PipelineStage]) -> set[Path]:
+def repair_cache(repo: Repo, objects: Iterable[Any], stages: Iterable[PipelineStage]) -> set[Path]:
     """Replace damaged `objects` of the cache by the stages' outputs; return those that are lost."""
     cache = Cache(repo, pull=False)
     damaged = {each.value for each in objects if each.name == "md5" and not cache.check(each.value)}
@@ -234,7 +221,7 @@ def pull_results(root: Path) -> list[str]:
         finished = lockfile.read(root).keys() & graph.needs.keys()
     stages = sorted(name for name in finished if kind(name) in WITHOUT_FRAMES)
     if stages:
-        with chdir(root), _open_repo(root) as repo:
+        with chdir(root), open_repo(root) as repo:
             retry(partial(repo.pull, stages, force=True))
     return stages
 
@@ -254,7 +241,7 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
         (root / file).unlink(missing_ok=True)
         if not (same and md5):
             return False
-        with _open_repo(root) as repo:
+        with open_repo(root) as repo:
             cache = Cache(repo)
             if cache.fetch([str(md5)]):
                 sources.write(root, corpus, cache.path(str(md5)).read_bytes())
@@ -264,84 +251,8 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
 
 
 @contextmanager
-def uploading(root: Path) -> Iterator[Callable[[str], None]]:
-    """Yield a function that has a finished stage uploaded in the background.
-
-    An upload that fails is repeated until the block ends.
-
-    Raises:
-        VSRError: the last attempt failed too.
-    """
-    if not usable():
-        yield lambda stage: None
-        return _dvc(root, "push", "--run-cache")
-    uploads = _Uploads(root)
-    with repeating(uploads.attempt, _UPLOAD_SECONDS):
-        yield uploads.waiting.append
-    if uploads.error:  # the block may have ended right after the first failure
-        uploads.attempt()
-    if uploads.error:
-        raise uploads.error
-
-
-class _Uploads:
-    """Uploads the `waiting` stages in order. `error` is that of the last attempt, if it failed."""
-
-    def __init__(self, root: Path) -> None:
-        self.waiting: list[str] = []
-        self.error: VSRError | None = None
-        self._root = root
-        with _open_repo(root) as repo:
-            repo.cloud.get_remote()  # fails before any work if there is none
-            self._runs = Path(repo.stage_cache.cache_dir)
-        self._outputs: dict[Path, dict[str, str]] = {}
-
-    def attempt(self) -> None:
-        try:
-            while self.waiting:
-                with _open_repo(self._root) as repo:
-                    self._upload(repo, self.waiting[0])
-                print(f"[{self.waiting.pop(0)}] uploaded", flush=True)
-        except VSRError as error:
-            if not self.error:
-                log.warning(f"the uploads are delayed, and the stages go on: {error}")
-            self.error = error
-        else:
-            self.error = None
-
-    def _upload(self, repo: Repo, name: str) -> None:
-        """Upload a stage's outputs, and then the entries of the run cache that lead to them."""
-        target = name if name.endswith(".dvc") else f"{lockfile.GRAPH}:{name}"
-        with _pulling:  # DVC can reject a valid dvc.yaml while another thread reads it
-            stage = repo.stage.get_target(str(self._root / target))
-        _forget_folders(repo)
-        for objects in stage.get_used_objs().values():
-            if lost := _repair_cache(repo, objects, [stage]):
-                raise VSRError(
-                    f"{min(lost)} is damaged, and so is its copy in DVC's cache: run "
-                    "`vsr doctor --verify`."
-                )
-            _transfer(repo.cloud.push, objects, stage)
-        outputs = {out.def_path: out.hash_info.value for out in stage.outs}
-        store = repo.cloud.get_remote_odb(hash_name="md5-dos2unix")  # where DVC keeps `runs`
-        for file in self._runs.glob("*/*/[!.]*"):
-            if file not in self._outputs:
-                self._outputs[file] = _recorded_outputs(file)
-            if outputs and self._outputs[file] == outputs:
-                store.fs.put_file(str(file), store.fs.join(store.path, *file.parts[-4:]))
-
-
-def _recorded_outputs(file: Path) -> dict[str, str]:
-    """The MD5 of each output in an entry of the run cache; none if a power cut has damaged it."""
-    try:
-        entry = yaml.load(file.read_bytes(), yaml.CSafeLoader)
-        return {out["path"]: out.get("md5") for out in entry["outs"]}
-    except (yaml.YAMLError, TypeError, KeyError):
-        return {}
-
-
-@contextmanager
-def _open_repo(root: Path) -> Iterator[Repo]:
+def open_repo(root: Path) -> Iterator[Repo]:
+    """Open a repository that verifies its downloads; any error in the block becomes a `VSRError`."""
     from dvc.config import Config
     from dvc.repo import Repo
 
@@ -355,10 +266,3 @@ def _open_repo(root: Path) -> Iterator[Repo]:
         raise
     except Exception as error:  # each kind of remote has errors of its own
         raise remote_error(error) from error
-
-
-def _dvc(root: Path, *words: str) -> None:
-    command = [sys.executable, "-P", "-m", "dvc", "--wait-for-lock", *words]
-    process = subprocess.run(command, cwd=root, capture_output=True, text=True)
-    if process.returncode:
-        raise remote_error(process.stderr.replace("ERROR: ", ""))

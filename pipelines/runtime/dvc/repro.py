@@ -34,6 +34,8 @@ from pipelines.runtime.dvc import (
     remote,
     report_state,
     sources,
+    unrecorded,
+    uploads,
     workspace_lock,
 )
 from pipelines.runtime.dvc.display import CACHED, LineDisplay, display
@@ -113,7 +115,8 @@ def repro(
         suites: the report's tables. A method that is in none of them is tested on every pair.
         dry: print the plan and run nothing.
         pull: download results that the DVC remote already has.
-        push: upload each stage's results to it when the stage ends.
+        push: upload the results that the targets need and that it lacks: those of earlier runs at
+            once, and the others when their stage ends.
         skip_missing: leave out the stages whose footage or weights are unavailable, and their
             dependents.
 
@@ -134,10 +137,11 @@ def repro(
                 stack.enter_context(with_items(os.environ, {settings.SEND_CODE.name: "1"}))
             stack.enter_context(forked_workers())
             preload(STAGE_MODULES)
+            unrecorded.settle(root)
         loaded = _refresh(root, targets)
         if not dry:
             report_state.refresh(root, pulled_too=loaded is not None)
-        graph, todo, reported, has_remote, missing = _select_stages(
+        graph, todo, finished, reported, has_remote, missing = _select_stages(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
         # Otherwise it is unknown which stages will run, and so need their weights.
@@ -149,6 +153,8 @@ def repro(
             reported |= bool(missing) and REPORT in todo
             todo -= downstream(graph, set(missing)) | ({CHECK} if missing else set())
         if not todo and not reported:
+            if push and not dry:
+                uploads.upload(root, finished)
             print("Everything is up to date.")
             return True
         everything = todo | ({REPORT} if reported else set())
@@ -175,7 +181,7 @@ def repro(
                 "A DVC remote is configured: "
                 "`vsr repro --pull` downloads the results that it already has."
             )
-        upload = stack.enter_context(remote.uploading(root)) if push else None
+        upload = stack.enter_context(uploads.uploading(root, finished)) if push else None
         if not os.environ.get("RAY_ADDRESS"):
             stack.enter_context(_cluster(todo))
         jobs = jobs or _room(loaded, todo)
@@ -186,11 +192,14 @@ def repro(
             try:
                 if pull and known and remote.pull(root, graph, [stage]):
                     shown.line(stage, f"Stage '{stage}'{CACHED}")
+                    if upload:  # the outputs may have come from the local cache
+                        upload(stage, ran=False)
                     return 0
             except VSRError as error:
                 shown.line(stage, f"error: {error}")
                 return 1
             status = _reproduce(root, environment, not known, lock, shown, stage)
+            unrecorded.settle(root, stage)
             if upload and not status:
                 upload(stage)
             return status
@@ -292,13 +301,18 @@ def _cluster(stages: Iterable[str]) -> Iterator[None]:
 class _Selection(NamedTuple):
     """The stages that a `vsr repro` call has to run.
 
-    `graph` has the dependencies of every stage, `todo` the stages to run, `reported` whether the
-    report runs after them, `has_remote` whether a DVC remote is configured, and `missing` the
-    reason for each stage whose footage is missing.
+    Args:
+        graph: the dependencies of every stage.
+        todo: the stages to run.
+        finished: the other stages that the targets need, which are up to date.
+        reported: whether the report runs after `todo`.
+        has_remote: whether a DVC remote is configured.
+        missing: the reason for each stage whose footage is missing.
     """
 
     graph: Graph
     todo: set[str]
+    finished: set[str]
     reported: bool
     has_remote: bool
     missing: dict[str, str]
@@ -328,25 +342,21 @@ def _select_stages(
         # changed itself. The other dependents of the stage `code` need not run.
         todo = wanted & (changed | downstream(graph, changed - {fingerprints.STAGE}))
         # The report depends on all results, so no method depends on it.
-        reported = (
-            bool(todo or REPORT in changed)
-            and REPORT not in todo
-            and any(target in methods for target in targets)
-        )
+        has_method = any(target in methods for target in targets)
+        reported = has_method and bool(todo or REPORT in changed) and REPORT not in todo
+        if has_method and not reported:
+            wanted |= {REPORT} & graph.keys()
         if not pull:
-            return _Selection(
-                graph,
-                todo,
-                reported,
-                stages.has_remote,
-                _missing_footage(stages, todo, skip_missing),
-            )
+            missing = _missing_footage(stages, todo, skip_missing)
+            return _Selection(graph, todo, wanted - todo, reported, stages.has_remote, missing)
     # Results from the remote need neither footage nor weights. `readiness` checks the others.
-    if dry or not remote.usable():
-        return _Selection(graph, todo - {CHECK}, reported, True, {})
-    todo -= {CHECK, *remote.pull(root, graph, todo - {CHECK}, first=True)}
-    with closing(StageGraph(root)) as stages:
-        return _Selection(graph, todo, reported, True, _missing_footage(stages, todo, skip_missing))
+    todo -= {CHECK}
+    missing = {}
+    if not dry and remote.usable():
+        todo -= remote.pull(root, graph, todo, first=True)
+        with closing(StageGraph(root)) as stages:
+            missing = _missing_footage(stages, todo, skip_missing)
+    return _Selection(graph, todo, wanted - todo, reported, True, missing)
 
 
 def _missing_footage(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:

@@ -101,8 +101,14 @@ def _load_entry(lock: Lockfile, stage: str) -> object:
 
 _dump_all, _load_all = Lockfile.dump_stages, Lockfile.load
 
-if __name__ == "__main__":
+
+def write_atomically() -> None:
+    """Make DVC replace dvc.lock in one step. It would overwrite it, and a kill would cut it off."""
     Lockfile.dump_stages = _dump_stages
+
+
+if __name__ == "__main__":
+    write_atomically()
     # In all other cases, DVC looks up other stages too.
     if "--single-item" in sys.argv and "--pull" not in sys.argv:
         Lockfile.load = partialmethod(_load_entry, sys.argv[-1])

@@ -13,6 +13,8 @@ from dvc.repo import Repo
 from moto.server import DomainDispatcherApplication as Server
 
 from pipelines.runtime.dvc import cache, remote
+from pipelines.runtime.dvc.uploads import upload as upload_finished
+from pipelines.runtime.dvc.uploads import uploading
 from pipelines.support.errors import VSRError
 from tests.support import damage
 from tests.support.s3_faults import s3_faults
@@ -49,7 +51,7 @@ def reproduce(root):
 
 
 def push(root):
-    with remote.uploading(root) as upload:
+    with uploading(root) as upload:
         upload("s0")
 
 
@@ -111,7 +113,7 @@ def test_a_stage_takes_no_more_requests_than_the_one_before(clones):
         for name in GRAPH:
             served.reset_mock()
             assert not remote.pull(head, GRAPH, [name], first=not uploads)
-            with remote.uploading(head) as upload, chdir(head), Repo() as repo:
+            with uploading(head) as upload, chdir(head), Repo() as repo:
                 repo.reproduce(name)
                 upload(name)
             uploads.append(served.call_count)
@@ -122,3 +124,26 @@ def test_a_stage_takes_no_more_requests_than_the_one_before(clones):
     print("requests", uploads, downloads)
     assert (empty / "s1/a").read_text() == "s1\n"
     assert 0 < uploads[-1] <= uploads[1] and 0 < downloads[-1] <= downloads[1]
+
+
+def test_stages_of_earlier_runs_are_uploaded_and_a_refusal_is_one_message(
+    clones, s3, tmp_path, caplog, capsys
+):
+    head, empty = clones
+    with chdir(head), Repo() as repo:
+        repo.reproduce(["s0", "s1"])
+    caplog.clear()
+    with (
+        s3_faults(lambda method, path: "refused" if method == "PUT" else None),
+        pytest.raises(VSRError, match="remote cannot be used .refused"),
+    ):
+        upload_finished(head, ["s0", "s1"])
+    assert not [record for record in caplog.records if record.levelname in ("WARNING", "ERROR")]
+    upload_finished(head, ["s0", "s1"])
+    assert "uploaded 4 files of earlier runs" in capsys.readouterr().out
+    s3.delete_object(Bucket="bucket", Key=f"{tmp_path.name}/files/md5/{MD5[:2]}/{MD5[2:]}")
+    upload_finished(head, ["s0", "s1"])
+    assert "uploaded 1 file of earlier runs" in capsys.readouterr().out
+    with s3_faults(lambda method, path: "refused" if method == "PUT" else None):
+        upload_finished(head, ["s0", "s1"])  # nothing is sent twice
+    assert remote.pull(empty, GRAPH, ["s0", "s1"], first=True) == {"s0", "s1"}

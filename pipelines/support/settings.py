@@ -131,6 +131,9 @@ SHORTCUTS = switch("VSR_SHORTCUTS", default=True)
 DEBUG = Setting("VSR_DEBUG", False, _is_on)  # refuses no value: it is read while errors are printed
 # 1 runs all work of a stage in the stage's own process, without Ray, as `vsr debug` does.
 IN_PROCESS = switch("VSR_IN_PROCESS", default=False)
+# The git branch whose aliases and runs a report updates in MLflow; by default the one that is
+# checked out. Set it on a detached HEAD, as in CI.
+BRANCH = Setting("VSR_BRANCH", None, str)
 # On a cluster's head: the folder in which submitted jobs run.
 JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)  # `runtime/job.py` cannot import it, and repeats it
 
@@ -187,5 +190,3 @@ TRIAL = Setting("VSR_TRIAL", None, str)
 FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)
 # Internal: set for forked stages whose cluster is the user's, and so may lack this code.
 SEND_CODE = switch("VSR_SEND_CODE", default=False)
-# Internal: the git branch, as JSON, for a job or a DVC experiment, which run on a detached HEAD.
-BRANCH = Setting("VSR_BRANCH", None, str)

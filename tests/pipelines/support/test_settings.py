@@ -23,7 +23,6 @@ PUBLIC = DECLARED - {
     "VSR_FORCED",
     "VSR_SEND_CODE",
     "VSR_TRIAL",
-    "VSR_BRANCH",
 }
 OF_SCRIPTS = {
     f"VSR_{name}"

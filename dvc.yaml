@@ -150,6 +150,20 @@ stages:
       outs:
         - data/priors/${item.prior}/${item.frames}
 
+  prior:
+    foreach: ${graph.prior}
+    do:
+      desc: your own prior ${item.prior} of ${item.corpus} under ${item.degradation}
+      cmd: python -m stages.prior --prior ${item.prior} --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
+      params:
+        - priors.${item.prior}
+      deps:
+        - data/lr/${item.corpus}/${item.degradation}
+        - data/code/priors/${item.prior}.json
+        - data/code/stages/prior.json
+      outs:
+        - data/priors/${item.prior}/lr/${item.corpus}/${item.degradation}
+
   # All networks are written to data/trained, whichever stage makes them, so that others can start from any of them.
 
   scratch:

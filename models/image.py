@@ -78,7 +78,7 @@ class Image(ImageAdapter):
         self.allows_shortcuts = model.architecture.id in CONVOLUTIONAL
         return self.state_dict()
 
-    def restore(self, frames: Tensor) -> Tensor:
+    def restore(self, frames: Tensor, **priors: Tensor) -> Tensor:
         if self.descriptor is None:
             raise ValueError(
                 "the network 'image' is defined by its checkpoint: give one as its weights."

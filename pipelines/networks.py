@@ -55,16 +55,20 @@ def _declared_constructor(name: str) -> Callable[[Options], Network] | None:
     )
 
 
+_OPTIONAL = {"tiles", "priors"}
+"""The keys of a profile's `network` that its arguments omit while they are unset."""
+
+
 def _create_adapter(name: str, root: Path, profile: Profile, options: Options) -> Network:
     """Create the class that a profile names. `options` replace its `arguments`."""
     from models.backbones.adapter import adapt
 
     assert profile.network is not None
-    for option in options.keys() - profile.arguments.keys() - {"tiles"}:
+    for option in options.keys() - profile.arguments.keys() - _OPTIONAL:
         raise ValueError(registry.unknown_name(f"option of {name}", option, profile.arguments))
     with imported(profile.network.class_, root) as constructor:
-        # The arguments of a profile or checkpoint are complete, and omit `tiles` if it has none.
-        complete = options.keys() >= profile.arguments.keys() - {"tiles"}
+        # The arguments of a profile or checkpoint are complete, except for optional keys.
+        complete = options.keys() >= profile.arguments.keys() - _OPTIONAL
         return adapt(name, constructor, options if complete else profile.arguments | options)
 
 

@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from models.backbones.framewise import FramewiseNetwork
+from models.backbones.online import State
 from models.common.registry import Network, Options, construct, pad_frames
 
 PREFIX = "network."
@@ -34,19 +35,21 @@ class Adapter(Network):
             return state
         return {PREFIX + key: value for key, value in state.items()}
 
-    def forward(self, clip: Tensor) -> Tensor:
+    def forward(self, clip: Tensor, **priors: Tensor) -> Tensor:
         """Restore a clip to (N, T, 3, sh, sw), or a window to its middle frame (N, 3, sh, sw)."""
-        return self.run(clip)
+        return self.run(clip, **priors)
 
-    def run(self, frames: Tensor) -> Tensor:
-        """Call the module, and return the restored frames among its results.
+    def run(self, frames: Tensor, **priors: Tensor) -> Tensor:
+        """Call the module with its priors, and return the restored frames among its results.
 
         Raises:
             ValueError: no result has the expected shape, or several have.
         """
         leading = frames.shape[:1] if self.window else frames.shape[:-3]
         shape = (*leading, 3, *(round(self.scale * side) for side in frames.shape[-2:]))
-        results = self.network(frames.contiguous().clone())  # some normalise their input in place
+        # Some modules normalise their input in place.
+        copies = {name: prior.contiguous().clone() for name, prior in priors.items()}
+        results = self.network(frames.contiguous().clone(), **copies)
         if not isinstance(results, Mapping):
             results = dict(enumerate(results if isinstance(results, list | tuple) else [results]))
         tensors = {
@@ -75,20 +78,29 @@ class Adapter(Network):
 class ImageAdapter(Adapter, FramewiseNetwork):
     """Runs the module `network` on single frames (N, 3, h, w)."""
 
-    def forward(self, clip: Tensor) -> Tensor:
+    def forward(self, clip: Tensor, **priors: Tensor) -> Tensor:
         """See `FramewiseNetwork`. Only a training passes batches: some modules evaluate none."""
         frames = clip.flatten(0, -4)
-        batches = [frames] if self.training else frames.split(1)
-        return torch.cat([self.restore(batch) for batch in batches]).unflatten(0, clip.shape[:-3])
+        count = len(frames) if self.training else 1
+        restored = []
+        for first in range(0, len(frames), count):
+            batch = slice(first, first + count)
+            of_batch = {name: prior.flatten(0, -4)[batch] for name, prior in priors.items()}
+            restored.append(self.restore(frames[batch], **of_batch))
+        return torch.cat(restored).unflatten(0, clip.shape[:-3])
 
-    def restore(self, frames: Tensor) -> Tensor:
-        return self.run(frames)
+    def restore(self, frames: Tensor, **priors: Tensor) -> Tensor:
+        return self.run(frames, **priors)
+
+    def step(self, frame: Tensor, state: State | None, **priors: Tensor) -> tuple[Tensor, State]:
+        """See `OnlineNetwork`."""
+        return self.restore(frame, **priors), ()
 
 
 class TiledAdapter(Adapter):
     """Runs the module `network` on overlapping tiles of a clip; see `Tiles` of params.yaml."""
 
-    def forward(self, clip: Tensor) -> Tensor:
+    def forward(self, clip: Tensor) -> Tensor:  # type: ignore[override]  # it takes no priors
         (length, side), (frames, pixels) = (
             self.options["tiles"][key] for key in ("size", "overlap")
         )
@@ -135,8 +147,8 @@ def adapt(name: str, constructor: Callable[..., Any], settings: Options) -> Adap
 
     Args:
         constructor: the module's class, or a function that returns the module.
-        settings: its `options`, and `scale`, `takes`, `frames`, `pad_to` and `output` as in a
-            profile's `network`. They become the options of the adapter, and name no code.
+        settings: its `options`, and `scale`, `takes`, `frames`, `pad_to`, `output` and `priors` as in
+            a profile's `network`. They become the options of the adapter, and name no code.
 
     Raises:
         ValueError: the module cannot be created.
@@ -161,6 +173,9 @@ def adapt(name: str, constructor: Callable[..., Any], settings: Options) -> Adap
     adapter.pad_to = 1 if tiled else settings["pad_to"] or 1
     adapter.output = settings["output"]
     adapter.min_frames = settings["frames"] or 1
+    priors = settings.get("priors", {})
+    adapter.priors = tuple(priors)
+    adapter.prior_shapes = {keyword: shape for keyword, shape in priors.items() if shape}
     if settings["takes"] == "window":
         adapter.window = adapter.min_frames
         adapter.lookahead = adapter.window // 2

@@ -13,6 +13,7 @@ import functools
 import importlib
 import inspect
 import json
+import math
 import os
 import re
 import sys
@@ -56,6 +57,9 @@ class Network(nn.Module):
             is `round(scale * side)`.
         priors: keywords of the priors that `forward` takes, each (N, T, channels, H, W) on the grid
             of the clip.
+        prior_shapes: the `channels` and `stride` of each prior that the user's own code computes,
+            by keyword. Such a prior is (N, T, channels, H / stride, W / stride), and `create` makes
+            the network pad its frames to multiples of the stride.
         lookahead: number of future frames that a restored frame depends on; None for all of them.
         chunk: number of frames that the network processes jointly in longer clips.
         needs_truth: whether `learn` takes the keyword `truth`, the HR clip (N, T, 3, sH, sW).
@@ -90,6 +94,7 @@ class Network(nn.Module):
     skips: bool = False
     any_scale: bool = False
     priors: tuple[str, ...] = ()
+    prior_shapes: Mapping[str, Mapping[str, int]] = MappingProxyType({})
     lookahead: int | None = None
     chunk: int = 1
     needs_truth: bool = False
@@ -121,6 +126,10 @@ class Network(nn.Module):
     def output_frames(self, frames: int) -> int:
         """Number of output frames for a clip of `frames` frames."""
         return self.time_scale * (frames - 1) + 1
+
+    def prior_stride(self, name: str) -> int:
+        """The side of the square of LR pixels that one value of the named prior describes."""
+        return self.prior_shapes.get(name, {}).get("stride", 1)
 
     def for_scale(self, scale: float) -> Network:
         """The network to run if its frames are then resized to `scale`: itself, or a cheaper one."""
@@ -341,10 +350,12 @@ def create(name: str, **options: object) -> Network:
         network, all_options = construct(name, network_class(name), options)
         network.name = name
         network.options = all_options
-    if network.pad_to > 1:
+    strides = {name: network.prior_stride(name) for name in network.priors}
+    multiple = math.lcm(network.pad_to, *strides.values())
+    if multiple > 1:
         for method in ("forward", "step") if hasattr(network, "unroll") else ("forward",):
             if callable(call := getattr(network, method, None)):
-                setattr(network, method, functools.partial(_call_padded, network.pad_to, call))
+                setattr(network, method, functools.partial(_call_padded, multiple, strides, call))
     if any(map(nn.parameter.is_lazy, network.parameters())):
         with _foreign_code(f"the lazy layers of {name} cannot be created"), torch.no_grad():
             network.eval()(torch.zeros(1, network.window or max(2, network.min_frames), 3, 64, 64))
@@ -408,18 +419,26 @@ def pad_frames(frames: Tensor, below: int, right: int) -> Tensor:
 
 
 def _call_padded(
-    multiple: int, call: Callable[..., Any], frames: Tensor, *rest: Any, **inputs: Any
+    multiple: int,
+    strides: Mapping[str, int],
+    call: Callable[..., Any],
+    frames: Tensor,
+    *rest: Any,
+    **inputs: Any,
 ) -> Any:
-    """Call `forward` or `step` on frames and priors padded to a multiple, and crop the result."""
+    """Call `forward` or `step` on frames and priors padded to a multiple, and crop the result.
+
+    `strides` has the `Network.prior_stride` of the priors, each of which divides `multiple`.
+    """
     height, width = frames.shape[-2:]
     below, right = -height % multiple, -width % multiple
     if not (below or right):
         return call(frames, *rest, **inputs)
     taller, wider = 1 + below / height, 1 + right / width
-    inputs = {
-        key: pad_frames(value, below, right) if isinstance(value, Tensor) else value
-        for key, value in inputs.items()
-    }
+    for key, value in inputs.items():
+        if isinstance(value, Tensor):
+            stride = strides.get(key, 1)
+            inputs[key] = pad_frames(value, below // stride, right // stride)
     if size := inputs.get("size"):
         inputs["size"] = round(size[0] * taller), round(size[1] * wider)
     result = call(pad_frames(frames, below, right), *rest, **inputs)

@@ -99,6 +99,7 @@ from pipelines.params.priors import (
     FlowModel,
     FramesPrior,
     MaskModel,
+    OwnPrior,
     Prior,
     Raft,
     Sam,
@@ -133,7 +134,7 @@ class Params(Strict):
     degradations: Names
     """The recipes that can be applied to the corpora."""
     priors: dict[Name, Prior] = {}
-    """Models that compute masks or flow."""
+    """Models that compute masks, flow, or a prior of your own."""
     masks: dict[Name, FramesPrior] = {}
     """The frames to compute masks of. A method that needs masks is tested only on these."""
     flows: dict[Name, FramesPrior] = {}
@@ -172,14 +173,21 @@ class Params(Strict):
         return inheritance.completed(methods) if isinstance(methods, dict) else methods
 
     def priors_of(self, kinds: Container[str]) -> dict[str, Prior]:
-        """Return the entries of `priors` that compute any of `kinds` (masks, flow, occlusion)."""
-        masks = "masks" in kinds
-        flow = "flow" in kinds or "occlusion" in kinds
-        return {
-            name: model
-            for name, model in self.priors.items()
-            if (masks if isinstance(model, MaskModel) else flow)
-        }
+        """Return the entries of `priors` that compute any of `kinds` (masks, flow, occlusion).
+
+        A user's own prior can be of any kind, so it is always among them.
+        """
+        fitting: tuple[type[Strict], ...] = (OwnPrior,)
+        if "masks" in kinds:
+            fitting += (Sam, Felzenszwalb)
+        if "flow" in kinds or "occlusion" in kinds:
+            fitting += (Raft, Dis)
+        return {name: model for name, model in self.priors.items() if isinstance(model, fitting)}
+
+    @property
+    def own_priors(self) -> dict[str, OwnPrior]:
+        """The entries of `priors` that a user's own code computes."""
+        return {name: model for name, model in self.priors.items() if isinstance(model, OwnPrior)}
 
     @property
     def tested(self) -> dict[str, Experiment | Baseline | External]:

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from itertools import product
 
-from pipelines.params import GIVEN, Pairs, Params, Split, Unpaired, splits
+from pipelines.params import GIVEN, RENDERED, FramesPrior, Pairs, Params, Split, Unpaired, splits
 from pipelines.params.references import IN_STEP
 
 Pair = tuple[str, str]
@@ -79,7 +79,18 @@ def possible_stores(loaded: Params) -> dict[str, str]:
         },
         **{f"masks@{key}": entry.corpus for key, entry in loaded.masks.items()},
         **{f"flows@{key}": entry.corpus for key, entry in loaded.flows.items()},
+        **{stage: entry.corpus for stage, entry in own_prior_stages(loaded).items()},
     }
+
+
+def own_prior_stages(loaded: Params) -> dict[str, FramesPrior]:
+    """Map every stage that could compute a user's own prior to that prior and its frames."""
+    stages = {}
+    degradations = (GIVEN, RENDERED, *loaded.degradations)
+    for name, corpus, degradation in product(loaded.own_priors, loaded.corpora, degradations):
+        entry = FramesPrior(prior=name, frames=f"lr/{corpus}/{degradation}")
+        stages[f"prior@{name}-{corpus}-{degradation}"] = entry
+    return stages
 
 
 def _of_cell(loaded: Params, cell: Cell) -> tuple[str, str]:
@@ -114,6 +125,8 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
     possible = possible_stores(loaded)
     priors = {f"masks@{key}": entry for key, entry in loaded.masks.items()}
     priors |= {f"flows@{key}": entry for key, entry in loaded.flows.items()}
+    listed_priors = list(priors)  # a user's own prior is computed only where a method reads it
+    priors |= own_prior_stages(loaded)
     computing = {(each.prior, each.corpus, each.degradation): name for name, each in priors.items()}
     taken = {name: getattr(each, "prior", "") for name, each in loaded.tested.items()}
     whole = dict.fromkeys(targets, True)
@@ -130,7 +143,7 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
             read(_lr_stage(name, GIVEN), True)
     if loaded.cells != "named":
         listed = [_lr_stage(*pair) for pair in product(loaded.corpora, loaded.degradations)]
-        whole = dict.fromkeys([*listed, *priors], True) | whole
+        whole = dict.fromkeys([*listed, *listed_priors], True) | whole
     for stage, entry in priors.items():
         # A method's guide depends on the folder of its prior, so one stage has to make it.
         made = {priors[name].prior for name in whole.keys() & priors.keys()}

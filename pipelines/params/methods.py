@@ -18,6 +18,7 @@ from pydantic import (
 from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, Term, is_path, optional
 from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.optimisation import Learning, Losses, Precision
+from pipelines.params.priors import TakenPriors
 from pipelines.params.protocols import Protocols
 
 PIPELINE = "pipeline"
@@ -246,6 +247,10 @@ class ExistingNetwork(Strict):
     """The index or key of the restored frames, if several results have their shape."""
     tiles: Tiles | None = optional()
     """Restore clips in these tiles, each padded by `pad_to`."""
+    priors: TakenPriors | None = optional()
+    """The priors that `forward` takes as keyword arguments, with the same leading axes as the
+    frames. List our kinds by name, as in `[masks]`. For a prior of your own, state its shape, as in
+    `{features: {channels: 384, stride: 4}}`."""
 
     @model_validator(mode="after")
     def _check_frames(self) -> Self:
@@ -253,6 +258,8 @@ class ExistingNetwork(Strict):
             raise ValueError("set `frames` to the length of the window, an odd number")
         if self.tiles and self.takes != "clip":
             raise ValueError("`tiles` are for `takes: clip`: remove them")
+        if self.tiles and self.priors:
+            raise ValueError("a network with `priors` cannot have `tiles`: remove one of them")
         if self.takes == "image" and self.frames not in (None, 1):
             raise ValueError("an image is one frame: remove `frames`")
         return self

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, Field, PositiveFloat, PositiveInt
+from pydantic import AfterValidator, BeforeValidator, Field, PositiveFloat, PositiveInt
 
-from pipelines.params.base import Name, Strict
+from pipelines.params.base import Name, Strict, optional
+from pipelines.params.own_code import OwnCode
 
 Masks = Annotated[int, Field(ge=1, le=64)]
 """Maximum number of masks per frame. Networks have 64 channels for them, see `MASK_CHANNELS` in
@@ -75,6 +76,65 @@ class Dis(Strict):
     enlarge: Enlarge
 
 
+class OwnPrior(OwnCode):
+    """A prior that your own function or class computes from LR frames, float32 RGB in [0, 1].
+
+    It needs no entry in `masks` or `flows`: it is computed on every pair that a method with this
+    `prior` is trained or tested on.
+    """
+
+    backend: Literal["own"]
+    takes: Literal["frame", "clip"]
+    """With `frame`, the code maps (N, 3, h, w) to (N, C, h / stride, w / stride). With `clip`, it
+    maps (1, T, 3, h, w) to (1, T, C, h / stride, w / stride)."""
+    stride: PositiveInt = 1
+    """The side of the square of LR pixels that one value describes. Frames are padded to multiples
+    of it before the code gets them."""
+    batch: PositiveInt | None = optional()
+    """The most frames in one call. By default it is one `frame`, or the whole `clip`."""
+
+    @property
+    def frames_per_call(self) -> int | None:
+        """`batch` or its default; None for all frames of a clip."""
+        return self.batch or (1 if self.takes == "frame" else None)
+
+
+class PriorShape(Strict):
+    """The shape in which a network takes a prior of your own."""
+
+    channels: PositiveInt
+    stride: PositiveInt = 1
+    """The prior is (channels, h / stride, w / stride) for an LR frame of h × w pixels. Frames are
+    padded to multiples of the stride."""
+
+
+_RESERVED = ("lr", "hr", "between", "sharpened", "latents", "size", "kept", "truth", "frames")
+"""Names that a training's batch or a network's call already uses for something else."""
+
+
+def _check_keyword(keyword: str) -> str:
+    if not keyword.isidentifier():
+        raise ValueError("it must be the name of an argument of the network's `forward`")
+    if keyword in _RESERVED:
+        raise ValueError("this name is reserved: choose another keyword for the prior")
+    return keyword
+
+
+def _list_to_mapping(priors: object) -> object:
+    if isinstance(priors, list) and all(isinstance(name, str) for name in priors):
+        return dict.fromkeys(priors)
+    return priors
+
+
+TakenPriors = Annotated[
+    dict[Annotated[str, AfterValidator(_check_keyword)], PriorShape | None],
+    BeforeValidator(
+        _list_to_mapping, json_schema_input_type=dict[str, PriorShape | None] | list[str]
+    ),
+]
+"""The priors that a network takes, by keyword. Our own kinds need no shape."""
+
+
 def _check_frames(frames: str) -> str:
     if not re.fullmatch(r"hr/[a-z0-9][a-z0-9_]*|lr/[a-z0-9][a-z0-9_]*/[a-z0-9][a-z0-9_]*", frames):
         raise ValueError("it must be 'hr/<corpus>' or 'lr/<corpus>/<degradation>'")
@@ -102,5 +162,5 @@ class FramesPrior(Strict):
 
 MaskModel = Sam | Felzenszwalb
 FlowModel = Raft | Dis
-Prior = Annotated[Sam | Felzenszwalb | Raft | Dis, Field(discriminator="backend")]
-"""A model that computes a prior: masks (SAM, Felzenszwalb) or flow (RAFT, DIS)."""
+Prior = Annotated[Sam | Felzenszwalb | Raft | Dis | OwnPrior, Field(discriminator="backend")]
+"""A model that computes a prior: masks (SAM, Felzenszwalb), flow (RAFT, DIS), or your own."""

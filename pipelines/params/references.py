@@ -151,6 +151,11 @@ def _check_priors(params: Params, errors: list[str]) -> None:
         for key, entry in entries.items():
             with _collect_errors(errors):
                 user = f"{kind}.{key}"
+                if entry.prior in params.own_priors:
+                    raise VSRError(
+                        f"params.yaml: {user}: {entry.prior} is a prior of your own, which is "
+                        "computed wherever a method needs it: remove this entry."
+                    )
                 _check_known(f"prior that computes {kind}", entry.prior, fitting, user)
                 _check_known("corpus", entry.corpus, params.corpora, user)
                 if entry.degradation is not None:
@@ -245,7 +250,13 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
             f"{IN_STEP}."
         )
     frames = f"lr/{experiment.corpus}/{experiment.degradation}"
-    if experiment.prior != NO_PRIOR and (experiment.prior, frames) not in computed:
+    if experiment.prior in params.own_priors:
+        if in_step:
+            raise VSRError(
+                f"params.yaml: {user}: the prior {experiment.prior} is computed of stored LR "
+                f"clips, and {IN_STEP} has none: name a recipe as the degradation."
+            )
+    elif experiment.prior != NO_PRIOR and (experiment.prior, frames) not in computed:
         raise VSRError(
             f"params.yaml: {user} needs the prior {experiment.prior} of {frames}, which nothing "
             f"computes: add `{{prior: {experiment.prior}, frames: {frames}}}` to masks or flows."

@@ -8,29 +8,32 @@ from functools import partial
 
 import numpy as np
 
+from models import Network
 from pipelines import params
 from pipelines.clips.store import Frame
-from pipelines.priors import flows, kinds, masks
+from pipelines.priors import flows, kinds, masks, own
 
-Model = params.MaskModel | params.FlowModel
+Model = params.MaskModel | params.FlowModel | params.OwnPrior
 
 
 def kind_of(model: Model) -> str:
-    """Return the kind of prior that a model computes: `masks` or `flow`."""
+    """Return the kind of prior that a model computes: `masks`, `flow` or `own`."""
+    if isinstance(model, params.OwnPrior):
+        return kinds.OWN
     return "masks" if isinstance(model, params.MaskModel) else "flow"
 
 
-def worker(model: Model, device: str) -> masks.Masks | flows.Flows:
+def worker(model: Model, device: str) -> masks.Masks | flows.Flows | own.Own:
     """Create the worker that computes a model's prior, on a device such as `cpu` or `cuda`.
 
     Raises:
         VSRError: the weights of the model cannot be used.
     """
-    return (
-        masks.Masks(model, device)
-        if isinstance(model, params.MaskModel)
-        else flows.Flows(model, device)
-    )
+    if isinstance(model, params.OwnPrior):
+        return own.Own(model, device)
+    if isinstance(model, params.MaskModel):
+        return masks.Masks(model, device)
+    return flows.Flows(model, device)
 
 
 def with_priors(
@@ -53,6 +56,16 @@ def with_priors(
     """
     frames, input_frames = itertools.tee(frames)
     return frames, by_kind(map(_as_stored, worker.stream(input_frames, size)), names)
+
+
+def with_own_prior(
+    worker: own.Own, network: Network, frames: Iterable[np.ndarray], size: tuple[int, int]
+) -> tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]:
+    """Like `with_priors`, for a user's own prior and a network that `own.channels_for` accepts."""
+    ((keyword, kind),) = kinds.of_network(network).items()
+    frames, input_frames = itertools.tee(frames)
+    computed = worker.stream(input_frames, size, kind.channels)
+    return frames, {keyword: (frame[kinds.OWN].astype(np.float32) for frame in computed)}
 
 
 def by_kind(frames: Iterable[Frame], names: Sequence[str]) -> dict[str, Iterator[np.ndarray]]:

@@ -3,12 +3,16 @@
 One store can hold several kinds: `priors/masks.py` writes masks, `priors/flows.py` flow and
 occlusion, and rendered footage comes with flow, occlusion, motion, depth, normals and albedo
 (`synthetic/`, `clips/gbuffers.py`).
+
+A user's own prior (`priors/own.py`) has the single column `OWN`, which holds the channels as a
+network takes them. The network chooses its keyword, and states its shape in `prior_shapes`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import numpy as np
 import torch
@@ -18,7 +22,13 @@ from models.common.priors import FLOW_CHANNELS, MASK_CHANNELS
 from pipelines.clips.store import Frame, Store
 from pipelines.support.errors import VSRError, unknown
 
+if TYPE_CHECKING:
+    from models import Network
+
 WHOLE = slice(None)
+
+OWN = "own"
+"""The `backend` of a user's own prior, and the column of its store."""
 
 
 def _identity(planes: np.ndarray) -> np.ndarray:
@@ -29,7 +39,7 @@ def _identity(planes: np.ndarray) -> np.ndarray:
 class Kind:
     """The layout of one kind of prior, in a store and as a network's input.
 
-    A network gets it as (N, T, channels, h, w), with the dtype and resolution of its LR clip.
+    A network gets it as (N, T, channels, h / stride, w / stride), with the dtype of its LR clip.
 
     Attributes:
         columns: the columns of the store, which are stacked in this order.
@@ -44,6 +54,8 @@ class Kind:
         finish: converts the stacked columns (c, h, w) to (channels, h, w).
         normalise: scale every frame to [0, 1] by the minimum and maximum of the whole frame, even
             for a crop.
+        stride: the side of the square of LR pixels that one value describes. The squares start at
+            the frame's top-left corner, and the last ones may reach beyond the frame.
     """
 
     columns: tuple[str, ...]
@@ -55,6 +67,11 @@ class Kind:
     to_previous: tuple[int, ...] = ()
     finish: Callable[[np.ndarray], np.ndarray] = _identity
     normalise: bool = False
+    stride: int = 1
+
+    def shape(self, height: int, width: int) -> tuple[int, int, int]:
+        """Return the prior's (channels, height, width) for an LR frame of this size."""
+        return self.channels, -(-height // self.stride), -(-width // self.stride)
 
 
 def mask_planes(masks: np.ndarray) -> np.ndarray:
@@ -118,12 +135,114 @@ def get(name: str) -> Kind:
     return KINDS[name]
 
 
+def behaviour(name: str) -> Kind:
+    """Return a kind that says how the prior with this keyword is flipped and played backwards.
+
+    A keyword that is not in `KINDS` stands for plain planes, without vectors or a direction in
+    time. Use `of_network` or `of_store` for their number of channels.
+    """
+    return KINDS.get(name) or Kind((OWN,), channels=0, axes="CHW")
+
+
+def own_kind(name: str, channels: int, stride: int) -> Kind:
+    """Return the kind of a user's own prior that a network takes under the keyword `name`.
+
+    Under the keyword of one of our kinds, such as `flow`, it is flipped and reversed like that kind.
+
+    Raises:
+        VSRError: that kind has vectors or a direction in time, and another number of channels.
+    """
+    known = behaviour(name)
+    if (known.vectors or known.to_previous) and channels != known.channels:
+        raise VSRError(
+            f"a prior with the keyword {name!r} has {known.channels} channels, not {channels}: "
+            "give it those channels, or use another keyword."
+        )
+    return Kind(
+        (OWN,),
+        channels,
+        axes="CHW",
+        vectors=known.vectors,
+        to_next=known.to_next,
+        to_previous=known.to_previous,
+        stride=stride,
+    )
+
+
+def of_network(network: Network) -> dict[str, Kind]:
+    """Return the kind of each prior that a network takes, by keyword.
+
+    Raises:
+        VSRError: a keyword is not in `KINDS`, and the network does not state its shape.
+    """
+    found = {}
+    for name in network.priors:
+        if shape := network.prior_shapes.get(name):
+            found[name] = own_kind(name, shape["channels"], network.prior_stride(name))
+        elif name in KINDS:
+            found[name] = KINDS[name]
+        else:
+            raise VSRError(
+                f"{unknown('kind of prior', name, KINDS)} For a prior of your own, state its "
+                f"shape, as in `{name}: {{channels: 16, stride: 1}}`; see docs/priors.md."
+            )
+    return found
+
+
+def of_store(name: str, store: Store, clip: str) -> Kind:
+    """Return the kind with which to read a stored clip for a network's keyword `name`.
+
+    Raises:
+        VSRError: the store does not hold a user's own prior, and `name` is not in `KINDS`.
+    """
+    model = store.clip(clip).attributes.parameters
+    if model.get("backend") == OWN:
+        channels = len(store.frame(clip, 0, OWN))
+        return own_kind(name, channels, model["stride"])
+    if name not in KINDS:
+        raise VSRError(
+            f"{store.path} has no {name!r}, which only a prior with `backend: own` can compute: "
+            "choose such a prior."
+        )
+    return KINDS[name]
+
+
+def check_fits(network: Network, name: str, given: Kind, source: str) -> None:
+    """Check that a prior has the channels and stride that a network takes under a keyword.
+
+    `source` names the prior in the message.
+
+    Raises:
+        VSRError: they differ.
+    """
+    taken = of_network(network)[name]
+    if (given.channels, given.stride) != (taken.channels, taken.stride):
+        raise VSRError(
+            f"{source} has {given.channels} channels at stride {given.stride}, but {network.name} "
+            f"takes {name!r} with {taken.channels} channels at stride {taken.stride}: change the "
+            "prior, or the shape that the network states."
+        )
+
+
+def check_crop(crop: int, stride: int) -> None:
+    """Check that crops with a side of `crop` LR pixels cover whole values of a prior.
+
+    Raises:
+        VSRError: they do not, so a flipped prior would be shifted against its frames.
+    """
+    if crop % stride:
+        raise VSRError(
+            f"`crop` is {crop}, but the prior has a stride of {stride}: set `crop` to a multiple "
+            f"of {stride}, such as {-(-crop // stride) * stride}."
+        )
+
+
 def planes(kind: Kind, frame: Frame, rows: slice = WHOLE, columns: slice = WHOLE) -> np.ndarray:
     """Convert one frame's prior from store columns to the channels that a network takes.
 
     Args:
         frame: arrays by column name; columns of other kinds are ignored.
-        rows, columns: the crop.
+        rows, columns: the crop, in the prior's own rows and columns.
 
     Returns:
         (channels, h, w) of the kind's `dtype`.
@@ -193,7 +312,7 @@ def mirror_in_time(name: str, clip: Tensor) -> Tensor:
     middle the last frame follows itself, without motion or occlusion.
 
     Args:
-        name: name of the kind.
+        name: the prior's keyword.
         clip: (N, T, channels, h, w).
 
     Returns:
@@ -202,7 +321,7 @@ def mirror_in_time(name: str, clip: Tensor) -> Tensor:
     Raises:
         VSRError: the kind relates frames only to the previous one.
     """
-    kind = get(name)
+    kind = behaviour(name)
     if len(kind.to_next) != len(kind.to_previous):
         raise VSRError(
             f"the prior {name} only relates frames to the previous one, so clips with it cannot be "

@@ -100,6 +100,11 @@ class Restore:
         from pipelines.priors import kinds
         from pipelines.restoring.restore import restore
 
+        priors = {}
+        for name, store in self._priors.items():
+            kind = kinds.of_store(name, store, clip)
+            kinds.check_fits(network, name, kind, str(store.path))
+            priors[name] = kinds.clip_planes(kind, store, clip)
         return restore(
             network,
             self._lr.frames(clip),
@@ -107,10 +112,7 @@ class Restore:
             overlap=self._passes.overlap,
             mirrored=self._passes.mirrored,
             device=self._device,
-            priors={
-                name: kinds.clip_planes(kinds.get(name), store, clip)
-                for name, store in self._priors.items()
-            },
+            priors=priors,
             size=self._size(clip) if self._network.any_scale else None,
             begin=begin,
         )

@@ -164,8 +164,8 @@ def _count(
     generator = torch.Generator("cpu" if device == "meta" else device).manual_seed(0)
     clip = torch.rand(1, frames, 3, height, width, device=device, generator=generator)
     inputs: dict[str, object] = {
-        name: clip.new_zeros(1, frames, kinds.get(name).channels, height, width)
-        for name in network.priors
+        name: clip.new_zeros(1, frames, *kind.shape(height, width))
+        for name, kind in kinds.of_network(network).items()
     }
     if size is not None:
         inputs["size"] = size

@@ -42,12 +42,12 @@ def work(network: Network, frames: int, height: int, width: int) -> Work:
     Raises:
         VSRError: the network cannot restore such a clip, or a frozen part does not fit it.
     """
-    channels = {name: kinds.get(name).channels for name in network.priors}
+    shapes = {name: kind.shape(height, width) for name, kind in kinds.of_network(network).items()}
     try:
         with torch.no_grad(), abridged() as rounds, _Tally(rounds) as tally, _FusedAttention(tally):
             priors = {
-                name: torch.empty(1, frames, depth, height, width, device="meta")
-                for name, depth in channels.items()
+                name: torch.empty(1, frames, *shape, device="meta")
+                for name, shape in shapes.items()
             }
             network(torch.empty(1, frames, 3, height, width, device="meta"), **priors)
     except ValueError as error:

@@ -23,6 +23,7 @@ overlap as passes do. Memory then does not grow with the frame size, except for 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice, zip_longest
 
@@ -55,7 +56,7 @@ from pipelines.restoring.runners import (  # noqa: F401  released under this mod
 )
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import PLAIN, Speed
-from pipelines.restoring.tiles import Size, aligned, tiles
+from pipelines.restoring.tiles import Size, Tile, aligned, tiles
 from pipelines.support.errors import VSRError
 
 TILE_OVERLAP = 16
@@ -87,8 +88,8 @@ def restore(
         window: frames per pass.
         overlap: frames that a pass drops at each edge with a neighbour.
         device: where the network runs.
-        priors: the priors that `network.priors` lists, by name; (C, h, w) for every frame, see
-            `kinds.planes`.
+        priors: the priors that `network.priors` lists, by name; (C, h, w) for every frame, or
+            smaller by the prior's stride. See `kinds.planes`.
         size: (H, W) of the restored frames, for networks that restore at any scale.
         mirrored: restore every pass followed by its reverse, as one pass of twice the length, and
             average the two results for each frame (BasicVSR, CVPR 2021, on the seven frames of
@@ -113,9 +114,8 @@ def restore(
     """
     priors = priors or {}
     tiled = tile is not None
-    passes = passes_of(
-        network, checked(frames, priors), window, overlap, tiled, short_end, restarts
-    )
+    inputs = checked(frames, priors, network)
+    passes = passes_of(network, inputs, window, overlap, tiled, short_end, restarts)
     check_inputs(network, priors, size)
     if restarts and carries_state(network, tiled):
         skipped = max(0, begin - 1) // window * window
@@ -216,18 +216,14 @@ def _restore_tiles(
     """
     dtype, (height, width, _) = inputs[0][0].dtype, inputs[0][0].shape
     made = size
-    if run.network.any_scale and not aligned((height, width), size, side):
+    strides = {name: run.network.prior_stride(name) for name in run.network.priors}
+    grid = math.lcm(*strides.values())
+    if run.network.any_scale and (grid > 1 or not aligned((height, width), size, side)):
         made = height * -(-size[0] // height), width * -(-size[1] // width)
     images = np.empty((len(names), *made, 3), dtype)
-    for tile in tiles((height, width), made, side, overlap):
+    for tile in tiles((height, width), made, side, overlap, grid):
         rows, columns = tile.rows, tile.columns
-        part = [
-            (
-                frame[rows.lr, columns.lr],
-                {name: planes[:, rows.lr, columns.lr] for name, planes in priors.items()},
-            )
-            for frame, priors in inputs
-        ]
+        part = [_crop_to_tile(each, tile, strides) for each in inputs]
         restored = run.restored(part, first, last, tile.size if run.network.any_scale else None)
         for image, frame, name in zip(images, restored, names, strict=True):
             if frame.shape[1:] != tile.size:
@@ -239,6 +235,16 @@ def _restore_tiles(
                 frame[:, rows.kept, columns.kept], name, dtype == np.uint16
             )
     yield from Sizes(made, size, None, ()).resized(images)
+
+
+def _crop_to_tile(whole: Input, tile: Tile, strides: Mapping[str, int]) -> Input:
+    """Crop a frame and its priors to a tile that starts at multiples of their strides."""
+    frame, priors = whole
+    cropped = {}
+    for name, planes in priors.items():
+        stride = strides[name]
+        cropped[name] = planes[:, tile.rows.of_prior(stride), tile.columns.of_prior(stride)]
+    return frame[tile.rows.lr, tile.columns.lr], cropped
 
 
 def check_inputs(
@@ -262,9 +268,13 @@ def check_inputs(
 
 
 def checked(
-    frames: Iterable[np.ndarray], priors: Mapping[str, Iterable[np.ndarray]]
+    frames: Iterable[np.ndarray],
+    priors: Mapping[str, Iterable[np.ndarray]],
+    network: Network | None = None,
 ) -> Iterator[Input]:
     """Combine each frame with its priors, and check their types and sizes.
+
+    Priors must have the size of their frames, divided by the stride that `network` states.
 
     Raises:
         VSRError: a frame or prior does not fit.
@@ -290,10 +300,12 @@ def checked(
                 f"LR frame {index} is {frame.shape[1]}x{frame.shape[0]} but the ones before are "
                 f"{size[1]}x{size[0]}: all frames must have the same size."
             )
-        for prior in planes:
+        for name, prior in zip(priors, planes, strict=True):
+            stride = network.prior_stride(name) if network else 1
+            sides = tuple(math.ceil(side / stride) for side in frame.shape[:2])
             if (
                 prior.ndim != 3
-                or prior.shape[1:] != frame.shape[:2]
+                or prior.shape[1:] != sides
                 or prior.dtype not in (np.bool_, np.uint8, np.float32)
             ):
                 raise VSRError(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, product
 
 from pipelines.support.errors import VSRError
 
@@ -28,6 +28,10 @@ class Extent:
     kept: slice
     place: slice
 
+    def of_prior(self, stride: int) -> slice:
+        """The part of a prior with this stride that covers the LR pixels."""
+        return slice(self.lr.start // stride, math.ceil(self.lr.stop / stride))
+
 
 @dataclass(frozen=True)
 class Tile:
@@ -42,7 +46,7 @@ class Tile:
         return self.rows.length, self.columns.length
 
 
-def tiles(lr: Size, restored: Size, side: int, overlap: int) -> Iterator[Tile]:
+def tiles(lr: Size, restored: Size, side: int, overlap: int, grid: int = 1) -> Iterator[Tile]:
     """Return the overlapping tiles that cover a frame, row by row.
 
     Args:
@@ -50,13 +54,30 @@ def tiles(lr: Size, restored: Size, side: int, overlap: int) -> Iterator[Tile]:
         restored: (H, W) of the restored frame.
         side: side of a tile in LR pixels, a multiple of 4; a smaller frame is one tile.
         overlap: LR pixels that a tile drops at each edge with a neighbour.
+        grid: tiles are widened to multiples of this many LR pixels, the stride of a prior.
 
     Raises:
         VSRError: tiles of this side cannot cover the frame, or their borders would lie inside
             restored pixels.
     """
-    rows, columns = (extents(*axis, side, overlap) for axis in zip(lr, restored, strict=True))
-    return (Tile(row, column) for row in rows for column in columns)
+    axes = []
+    for length, restored_length in zip(lr, restored, strict=True):
+        along = extents(length, restored_length, side, overlap)
+        axes.append([_widen(extent, grid, length, restored_length) for extent in along])
+    return (Tile(row, column) for row, column in product(*axes))
+
+
+def _widen(extent: Extent, grid: int, length: int, restored: int) -> Extent:
+    """Move the ends of a tile outwards to multiples of `grid`, within an axis of `length` pixels.
+
+    The tile still fills the same place of the restored frame.
+    """
+    start = extent.lr.start // grid * grid
+    stop = min(math.ceil(extent.lr.stop / grid) * grid, length)
+    begin = start * restored // length
+    end = stop * restored // length
+    kept = slice(extent.place.start - begin, extent.place.stop - begin)
+    return Extent(slice(start, stop), end - begin, kept, extent.place)
 
 
 def aligned(lr: Size, restored: Size, side: int) -> bool:

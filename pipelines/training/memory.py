@@ -183,7 +183,8 @@ class Shapes:
         hr_frames = network.time_scale * (frames - 1) + 1
         self._shapes = {"lr": (frames, 3, crop, crop), "hr": (hr_frames, 3, side, side)}
         self._shapes |= {
-            name: (frames, kinds.get(name).channels, crop, crop) for name in network.priors
+            name: (frames, *kind.shape(crop, crop))
+            for name, kind in kinds.of_network(network).items()
         }
         if training.sharpened:
             self._shapes[SHARPENED] = self._shapes["hr"]

@@ -12,6 +12,7 @@ from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.clips.store import Store
 from pipelines.params import Training
+from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
 from pipelines.support.notes import Note
 from pipelines.training import saved_network
@@ -55,6 +56,9 @@ def restoration_task(
         )
         raise VSRError(f"the network takes {needed} and got {provided}: train it with {needed}.")
     stores = {name: Store(prior_paths[name]) for name in created.priors}
+    for name, store in stores.items():
+        for clip in store.names()[:1]:  # one model made all its clips
+            kinds.check_fits(created, name, kinds.of_store(name, store, clip), str(store.path))
     if start is not None and lr is not None and LATENTS in saved_network.read(start):
         latents = Store(start / LATENTS)
         task = Restoration(

@@ -15,7 +15,7 @@ _TYPES = {"sam": ("sam",), "sam2": ("sam2", "sam2_video")}
 
 
 def provenance(
-    model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis,
+    model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis | params.OwnPrior,
 ) -> dict[str, object]:
     """Return the settings of a prior's model, with the sha256 of its weights if it has any.
 
@@ -27,6 +27,8 @@ def provenance(
     Raises:
         VSRError: the weights are missing, or the backend cannot load their model type.
     """
+    if isinstance(model, params.OwnPrior):
+        return model.model_dump(mode="json", exclude={"files"}, exclude_none=True)
     if not isinstance(model, params.Sam | params.Raft):
         return model.model_dump()
     path = resolve(model.weights)

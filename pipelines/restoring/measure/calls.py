@@ -13,6 +13,7 @@ from torch import Tensor
 from models import Network
 from pipelines.clips.levels import to_tensor
 from pipelines.params import Passes
+from pipelines.priors import kinds
 from pipelines.restoring.measure.clips import Footage, random_priors
 from pipelines.restoring.restore import (
     OnlineRunner,
@@ -43,8 +44,8 @@ def prepare(network: Network, clip: Footage, passes: Passes, device: str) -> Cal
     size = clip.size if network.any_scale else None
     lr = to_tensor(clip.frames)[None].to(device)
     priors = {
-        name: torch.from_numpy(np.stack(list(random_priors(name, clip))))[None].to(device)
-        for name in network.priors
+        name: torch.from_numpy(np.stack(list(random_priors(kind, clip))))[None].to(device)
+        for name, kind in kinds.of_network(network).items()
     }
 
     def restored(frames: slice | list[int]) -> Tensor:

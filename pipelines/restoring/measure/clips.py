@@ -56,9 +56,8 @@ def of_corpus(store: Store, clip: Clip, scale: float, fps: float, count: int) ->
     )
 
 
-def random_priors(name: str, clip: Footage) -> Iterator[np.ndarray]:
+def random_priors(kind: kinds.Kind, clip: Footage) -> Iterator[np.ndarray]:
     """Yield a random stand-in (C, h, w) for each frame's prior; values do not affect the speed."""
-    kind = kinds.get(name)
     rng = np.random.default_rng(0)
     for _ in clip.frames:
-        yield rng.integers(0, 2, (kind.channels, *clip.lr)).astype(kind.dtype)
+        yield rng.integers(0, 2, kind.shape(*clip.lr)).astype(kind.dtype)

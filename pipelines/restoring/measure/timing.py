@@ -26,7 +26,7 @@ from models.native import routine
 from pipelines import networks, params
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Adaptation, Passes
-from pipelines.priors import computed
+from pipelines.priors import computed, kinds
 from pipelines.restoring.adaptation import adaptation_range, adapted
 from pipelines.restoring.measure.calls import (
     call_times,
@@ -188,9 +188,12 @@ def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale
     Raises:
         VSRError: the weights of the model cannot be used.
     """
-    priors = computed.worker(model, timing.device).stream(cycle(clip.frames), clip.lr)
-    # Flow is computed in batches, so whole batches are timed.
+    # Flow and a user's prior are computed in batches, so whole batches are timed.
     batch = model.batch if isinstance(model, params.Raft) else 1
+    if isinstance(model, params.OwnPrior):
+        batch = min(model.frames_per_call or len(clip.frames), len(clip.frames))
+        model = model.model_copy(update={"batch": batch})
+    priors = computed.worker(model, timing.device).stream(cycle(clip.frames), clip.lr)
     deque(islice(priors, batch), maxlen=0)
     began, count = time.perf_counter(), 0
     while count < len(clip.frames) and time.perf_counter() - began < REPEAT_SECONDS:
@@ -302,7 +305,9 @@ def throughput(
             overlap=passes.overlap,
             mirrored=passes.mirrored,
             device=device,
-            priors={name: random_priors(name, clip) for name in network.priors},
+            priors={
+                name: random_priors(kind, clip) for name, kind in kinds.of_network(network).items()
+            },
             size=clip.size if network.any_scale else None,
         )
         with ClipWriter(folder / "restored", "clip", compress=True) as writer:

@@ -29,7 +29,7 @@ from pipelines.workspace.templates import NO_CELLS
 
 log = logging.getLogger(__name__)
 
-OF_SPLITS = ("degrade@", "masks@", "flows@")
+OF_SPLITS = ("degrade@", "masks@", "flows@", "prior@")
 """Prefixes of the stages that may cover only one split."""
 
 _USUAL_SCALE = 4
@@ -121,6 +121,9 @@ def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[s
             add(stage, corpus=keys[0], degradation=keys[1], options=options)
         elif group in ("masks", "flows"):
             add(stage, **getattr(loaded, group)[keys[0]].model_dump(), options=options)
+        elif group == "prior":
+            _check_has_prior_stage(root, keys[0])
+            add(stage, prior=keys[0], corpus=keys[1], degradation=keys[2], options=options)
         elif group == "given":
             add(stage, source=paths[keys[0]])
         else:
@@ -140,6 +143,16 @@ def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[s
         stage = loaded.stage("measure", method, corpus)
         add(stage, method=method, corpus=corpus, options=_scales(loaded, method, corpus))
     return graph
+
+
+def _check_has_prior_stage(root: Path, prior: str) -> None:
+    """Raise `VSRError` if the workspace's dvc.yaml is older than the stage `prior`."""
+    graph = root / "dvc.yaml"
+    if graph.is_file() and b"graph.prior" not in graph.read_bytes():
+        raise VSRError(
+            f"params.yaml: priors.{prior} is a prior of your own, but {graph} is from an earlier "
+            "release and has no stage for it: run `vsr migrate` there."
+        )
 
 
 def _scales(loaded: Params, method: str, corpus: str) -> str:

@@ -15,6 +15,7 @@ from pipelines import params, weights
 from pipelines.degradations.draw import all_steps
 from pipelines.own_code import trials
 from pipelines.params import Params
+from pipelines.params.cells import select
 from pipelines.params.methods import PIPELINE
 from pipelines.params.own_code import entries_in
 from pipelines.runtime.dvc import integrity
@@ -23,7 +24,7 @@ from pipelines.support import logs
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
 
-KINDS = ("masks", "flows", "start", "adopt", "train", "score", "degrade")
+KINDS = ("masks", "flows", "start", "adopt", "train", "score", "degrade", "prior")
 """The kinds of stages that have something to check."""
 
 MISSING = "--missing"
@@ -52,7 +53,8 @@ def all_stages(loaded: Params) -> list[str]:
     others = [
         f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries
     ]
-    return others + scores + degrades
+    own_priors = [stage for stage in select(loaded).stores if kind(stage) == "prior"]
+    return others + scores + degrades + own_priors
 
 
 def check(loaded: Params, stages: Iterable[str]) -> None:
@@ -110,6 +112,8 @@ def _entry(loaded: Params, stage: str) -> tuple[str, str]:
     group, (name, *pair) = kind(stage), keys(stage)
     if group in ("masks", "flows"):
         return "priors", {"masks": loaded.masks, "flows": loaded.flows}[group][name].prior
+    if group == "prior":
+        return "priors", name
     if group == "score":
         return "tests.corpora", pair[0]
     if group == "degrade":
@@ -135,6 +139,13 @@ def _try_own_code(loaded: Params, group: str, name: str) -> None:
         placement.on_worker(partial(trials.try_all, owner))
 
 
+def _check_own_prior(loaded: Params, name: str) -> None:
+    from pipelines.priors import own
+    from pipelines.runtime.ray.gpus import device_here
+
+    own.check(loaded, name, device_here())
+
+
 def _check_entry(loaded: Params, group: str, name: str) -> None:
     if group == "degradations":
         for step in all_steps(loaded.recipes.get(name, [])):
@@ -149,6 +160,8 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
 
     if group == "priors":
         weights.provenance(loaded.priors[name])
+        if name in loaded.own_priors:
+            placement.on_worker(partial(_check_own_prior, loaded, name), reserve=True)
     elif group == "experiments":
         if placement.is_foreign(loaded.experiments[name].method):
             placement.on_worker(partial(preflight.check, loaded, name), reserve=True)

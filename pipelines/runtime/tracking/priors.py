@@ -44,7 +44,7 @@ def tracked(
 
     Args:
         stage: the stage that computes the prior.
-        kind: `masks` or `flow`.
+        kind: `masks`, `flow` or `own`.
         entry: its entry in params.yaml.
         provenance: see `weights.provenance`; logged as the run's params.
         corpora: all corpora of params.yaml.

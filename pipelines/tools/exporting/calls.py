@@ -132,8 +132,8 @@ def random_clip(
     if isinstance(network, ChunkedNetwork):
         clip = torch.stack([clip[:, 0].roll(t, -1) for t in range(frames)], dim=1)
     priors = [
-        torch.rand(1, frames, kinds.get(name).channels, *lr, generator=generator)
-        for name in network.priors
+        torch.rand(1, frames, *kind.shape(*lr), generator=generator)
+        for kind in kinds.of_network(network).values()
     ]
     return clip, [
         prior.round() if name == "masks" else prior
@@ -144,7 +144,8 @@ def random_clip(
 def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list[Tensor]]:
     """Render a clip of the built-in corpus `parallax` at the size `lr`, with its exact priors.
 
-    The result has the form of `random_clip`. Each mask covers one object.
+    The result has the form of `random_clip`. Each mask covers one object. A user's own prior is
+    random, since the renderer does not make it.
     """
     from itertools import islice
 
@@ -170,10 +171,11 @@ def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list
         objects = [frame["ids"] == index for index in np.unique(frame["ids"])]
         rendered.append({**frame, "masks": np.stack(objects[: kinds.get("masks").channels])})
     clip = to_tensor([frame["rgb"] for frame in rendered])[None]
-    return clip, [
-        torch.from_numpy(np.stack(list(_planes(name, rendered))))[None].float()
-        for name in network.priors
-    ]
+    _, priors = random_clip(network, frames, lr, seed=0)
+    for index, name in enumerate(network.priors):
+        if name not in network.prior_shapes:
+            priors[index] = torch.from_numpy(np.stack(list(_planes(name, rendered))))[None].float()
+    return clip, priors
 
 
 def _planes(name: str, frames: Sequence[dict[str, np.ndarray]]) -> Iterator[np.ndarray]:

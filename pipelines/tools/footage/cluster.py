@@ -183,9 +183,9 @@ class ClusterRestorer(Restorer):
             if self._by_scene:
                 cuts.find_before(clip.frames, wanted.start // network.time_scale)
                 frames = cuts.watch(frames)
-            layers = [checked(frames, priors)]
+            layers = [checked(frames, priors, network)]
             if clip.transparent:
-                layers.append(checked(clip.alphas(), self._guided(clip)[1]))
+                layers.append(checked(clip.alphas(), self._guided(clip)[1], network))
             nbytes = len(layers) * 3 * math.prod(sizes.written) * (2 if clip.deep else 1)
             inputs = zip(*layers, strict=True)
             for part in divide(network, inputs, cuts.found, pieces, wanted, self._longest(nbytes)):

@@ -111,9 +111,9 @@ def guiding(
         if "motion" in network.priors:
             return partial(_with_gbuffers, network, set())
         if published and published.prior:
-            return _computed_priors(
-                network, TypeAdapter(computed.Model).validate_python(published.prior), device
-            )
+            schema = TypeAdapter[computed.Model](params.MaskModel | params.FlowModel)
+            model = schema.validate_python(published.prior)
+            return _computed_priors(network, "its prior", model, device)
     config = params.load()
     usable_priors = config.priors_of(network.priors)
     trained_prior = _trained_prior(weights)
@@ -124,6 +124,11 @@ def guiding(
         )
         trained_prior = None
     kinds = " and ".join(network.priors)
+    if not usable_priors and network.prior_shapes:
+        raise VSRError(
+            f"{network.name} needs {kinds}, but params.yaml has no prior of your own: run this in "
+            "the workspace that defines it under `priors`."
+        )
     if not usable_priors or (trained_prior and trained_prior["kind"] == "rendered"):
         raise VSRError(
             f"{network.name} needs {kinds} from a renderer, which cannot be computed from footage: "
@@ -138,15 +143,20 @@ def guiding(
         )
     model = params.entry("prior", usable_priors, name)
     _check_prior(trained_prior, name, model)
-    return _computed_priors(network, model, device)
+    return _computed_priors(network, name, model, device)
 
 
-def _computed_priors(
-    network: Network, model: params.MaskModel | params.FlowModel, device: str
-) -> Guiding:
-    from pipelines.priors import computed
+def _computed_priors(network: Network, name: str, model: params.Prior, device: str) -> Guiding:
+    from pipelines import params
+    from pipelines.priors import computed, kinds, own
 
     worker = computed.worker(model, device)
+    if isinstance(worker, own.Own):
+        assert isinstance(model, params.OwnPrior)
+        own.channels_for(network, name, model)
+        return lambda clip: computed.with_own_prior(worker, network, clip.frames(), clip.size)
+    for keyword in network.priors:
+        kinds.check_fits(network, keyword, kinds.get(keyword), name)
     return lambda clip: computed.with_priors(worker, network.priors, clip.frames(), clip.size)
 
 
@@ -293,9 +303,7 @@ def _trained_prior(weights: Path | None) -> PriorRecord | None:
     return record.get("prior") if record else None
 
 
-def _check_prior(
-    trained: PriorRecord | None, name: str, model: params.MaskModel | params.FlowModel
-) -> None:
+def _check_prior(trained: PriorRecord | None, name: str, model: params.Prior) -> None:
     """Check that a prior uses the same model as the one in training; its name may differ.
 
     Raises:

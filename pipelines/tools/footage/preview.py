@@ -82,6 +82,9 @@ def caption(step: Entry) -> str:
     Returns:
         For example `anisotropic  σx 2.10  σy 0.70  θ 0.30`.
     """
+    if step["op"] == "own":
+        name = step["code"].replace(":", ".").rpartition(".")[2]
+        step = {**step["options"], **step["drawn"], "op": name}
     # The `scale` of Poisson noise is its strength, not a size.
     hidden = _HIDDEN if step["op"] == "poisson_noise" else _HIDDEN | {"scale"}
     order = [*(key for key in _ORDER if key in step), *sorted(step.keys() - {*_ORDER})]

@@ -6,8 +6,9 @@ the same global batches, and a resumed run sees the same data as an uninterrupte
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 import torch
@@ -92,6 +93,13 @@ class Window:
         top, left = (sides[0] - height) // 2, (sides[1] - width) // 2
         return Window(clip.name, range(first, first + frames), top, left, height, width)
 
+    def on_grid(self, stride: int) -> Window:
+        """Return the crop moved up and left to the nearest multiples of `stride` pixels.
+
+        A prior with that stride can then be cropped to exactly the same pixels.
+        """
+        return replace(self, top=self.top // stride * stride, left=self.left // stride * stride)
+
     def read(self, store: Store, scale: int = 1, frames: range | None = None) -> np.ndarray:
         """Read the crop, (T, H, W, 3) uint8, from a store whose frames are `scale` times as large.
 
@@ -101,13 +109,16 @@ class Window:
         return np.stack([store.frame(self.clip, t)[rows, columns] for t in frames or self.frames])
 
     def read_prior(self, prior: str, store: Store) -> np.ndarray:
-        """Read the crop of a prior from its store, as (T, C, h, w); see `kinds.planes`."""
-        rows, columns = self._slices(1)
+        """Read the crop of a prior from its store, as (T, C, h / stride, w / stride).
+
+        The crop must be `on_grid` of the prior's stride. See `kinds.planes` for the channels.
+        """
+        kind = kinds.of_store(prior, store, self.clip)
+        top, left = self.top // kind.stride, self.left // kind.stride
+        _, height, width = kind.shape(self.height, self.width)
+        rows, columns = slice(top, top + height), slice(left, left + width)
         return np.stack(
-            [
-                kinds.frame_planes(kinds.get(prior), store, self.clip, t, rows, columns)
-                for t in self.frames
-            ]
+            [kinds.frame_planes(kind, store, self.clip, t, rows, columns) for t in self.frames]
         )
 
     def _slices(self, scale: int) -> tuple[slice, slice]:
@@ -148,7 +159,8 @@ class PairCrops:
         crop: side of the LR crop in pixels.
         clip_length: LR frames per crop.
         seed: seed of all draws.
-        priors: stores of priors of the LR frames, by their kinds (`pipelines.priors.kinds`).
+        priors: stores of priors of the LR frames, by their keywords (`pipelines.priors.kinds`).
+            Crops start at multiples of their stride, which is the attribute `stride`.
         flips: whether to flip and transpose crops at random.
         hold_out, cuts: see `clip_set`, whose result is the attribute `clip_set`.
 
@@ -184,6 +196,11 @@ class PairCrops:
                 check_prior(name, prior, lr, clip)
         if flips and "normals" in self._priors:
             _check_axes(self._priors["normals"])
+        self._kinds = {
+            name: kinds.of_store(name, store, clips[0].name) for name, store in self._priors.items()
+        }
+        self.stride = math.lcm(*(kind.stride for kind in self._kinds.values()))
+        kinds.check_crop(crop, self.stride)
         self._sampler = _WindowSampler(self.clip_set.shots, clip_length)
 
     def sample(self, step: int, index: int) -> Batch:
@@ -191,14 +208,14 @@ class PairCrops:
 
         Returns:
             `lr` (T, 3, h, w) and `hr` (time_scale (T - 1) + 1, 3, scale*h, scale*w), float32 RGB in
-            [0, 1], and the priors by name, (T, C, h, w) float32.
+            [0, 1], and the priors by name, (T, C, h / stride, w / stride) float32.
         """
         return send(self.compact(step, index), CPU)
 
     def compact(self, step: int, index: int) -> Batch:
         """Return `sample` in compact types for `prefetch.send`: uint8 frames and bool masks."""
         rng = generator(self._seed, step, index)
-        window = self._sampler.draw(rng, self._crop)
+        window = self._sampler.draw(rng, self._crop).on_grid(self.stride)
         orientation = Orientation.draw(rng) if self._flips else UPRIGHT
         hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)
         clips = {"lr": window.read(self._lr), "hr": window.read(self._hr, self.scale, hr_frames)}
@@ -206,7 +223,7 @@ class PairCrops:
         return {
             name: _compact_frames(orientation.turn(frames)) for name, frames in clips.items()
         } | {
-            name: _compact_prior(orientation.turn_prior(kinds.get(name), planes))
+            name: _compact_prior(orientation.turn_prior(self._kinds[name], planes))
             for name, planes in priors.items()
         }
 
@@ -455,7 +472,8 @@ def check_prior(name: str, prior: Store, lr: Store, clip: Clip) -> None:
             "the prior again."
         )
     columns = prior.columns(clip.name)
-    missing = [column for column in kinds.get(name).columns if column not in columns]
+    needed = kinds.of_store(name, prior, clip.name).columns
+    missing = [column for column in needed if column not in columns]
     if missing:
         raise VSRError(
             f"{prior.path} has no {name} ({', '.join(missing)}), only {', '.join(columns)}: choose "

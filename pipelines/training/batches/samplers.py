@@ -146,7 +146,7 @@ class Stored:
             view.clip,
             self._training.validated_frames,
             validate_on.crop if validate_on else validation.SIDE,
-        )
+        ).on_grid(self._crops.stride)
         hr_frames = fit.spanned(view.clip, window.frames)
         clip = {
             "lr": to_tensor(window.read(self._lr)),

@@ -155,10 +155,11 @@ def _restore_random_clip(network: Network, shape: tuple[int, ...]) -> Tensor:
     frames, height, width = shape
     frames = network.window or max(frames, network.min_frames)
     torch.manual_seed(0)
-    clip, *planes = (
-        torch.rand(1, frames, channels, height, width, device=_device())
-        for channels in (3, *(kinds.get(name).channels for name in network.priors))
-    )
+    clip = torch.rand(1, frames, 3, height, width, device=_device())
+    planes = [
+        torch.rand(1, frames, *kind.shape(height, width), device=_device())
+        for kind in kinds.of_network(network).values()
+    ]
     with (
         _explain_errors(network, f"on {frames} frames of {width}x{height}", foreign.PADDING),
         torch.no_grad(),

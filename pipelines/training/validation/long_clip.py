@@ -16,7 +16,7 @@ from models.backbones.framewise import FramewiseNetwork
 from models.common import foreign
 from models.common.registry import is_foreign
 from pipelines.clips.levels import to_frame
-from pipelines.priors.kinds import KINDS
+from pipelines.priors import kinds
 from pipelines.support.notes import Note, show
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.samplers import mirrored
@@ -47,10 +47,14 @@ class LongClip:
         clip = task.source.middle(view, CPU)
         frames = min(len(clip["lr"]), max(_EXCERPT, network.min_frames))
         side = round(_SIDE * view.scale)
-        return LongClip(
-            {name: clip[name][:frames, :, :_SIDE, :_SIDE] for name in ("lr", *network.priors)}
-            | {"hr": clip["hr"][: network.output_frames(frames), :, :side, :side]}
-        )
+        excerpt = {
+            "lr": clip["lr"][:frames, :, :_SIDE, :_SIDE],
+            "hr": clip["hr"][: network.output_frames(frames), :, :side, :side],
+        }
+        for name, kind in kinds.of_network(network).items():
+            _, rows, columns = kind.shape(_SIDE, _SIDE)
+            excerpt[name] = clip[name][:frames, :, :rows, :columns]
+        return LongClip(excerpt)
 
     def loss(self, network: Network) -> float:
         """Return the PSNR on Y, in dB, that a network on the CPU loses on `FRAMES` frames.
@@ -76,7 +80,8 @@ class LongClip:
         """Restore `2 * cycles` repetitions in one pass; return the lowest PSNR of any of them."""
         hr = self.excerpt["hr"]
         inputs = {name: self.excerpt[name][None] for name in ("lr", *network.priors)}
-        turns = all(len(KINDS[n].to_next) == len(KINDS[n].to_previous) for n in network.priors)
+        taken = kinds.of_network(network).values()
+        turns = all(len(kind.to_next) == len(kind.to_previous) for kind in taken)
         inputs = {
             name: clip.repeat(1, cycles if turns else 2 * cycles, 1, 1, 1)
             for name, clip in (mirrored(inputs) if turns else inputs).items()

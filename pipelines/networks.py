@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import copy
-import importlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -15,9 +14,9 @@ from torch import nn
 
 import models
 from models import Network
-from models.common import foreign, frozen, registry
+from models.common import frozen, registry
 from models.common.registry import Options
-from pipelines.support import files, settings, user_code
+from pipelines.support import files, settings
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -62,14 +61,18 @@ _OPTIONAL = {"tiles", "priors"}
 def _create_adapter(name: str, root: Path, profile: Profile, options: Options) -> Network:
     """Create the class that a profile names. `options` replace its `arguments`."""
     from models.backbones.adapter import adapt
+    from pipelines.own_code import loading
 
     assert profile.network is not None
     for option in options.keys() - profile.arguments.keys() - _OPTIONAL:
         raise ValueError(registry.unknown_name(f"option of {name}", option, profile.arguments))
-    with imported(profile.network.class_, root) as constructor:
-        # The arguments of a profile or checkpoint are complete, except for optional keys.
-        complete = options.keys() >= profile.arguments.keys() - _OPTIONAL
-        return adapt(name, constructor, options if complete else profile.arguments | options)
+    # The arguments of a profile or checkpoint are complete, except for optional keys.
+    complete = options.keys() >= profile.arguments.keys() - _OPTIONAL
+    arguments = options if complete else profile.arguments | options
+    with _as_value_error():
+        return loading.create(
+            profile.network.class_, root, lambda constructor: adapt(name, constructor, arguments)
+        )
 
 
 @contextmanager
@@ -77,16 +80,23 @@ def imported(reference: str, root: Path) -> Iterator[Callable[..., Any]]:
     """Yield a user's class or function, while its neighbours can be imported by their names.
 
     Raises:
-        ValueError: its module fails, or lacks it.
+        ValueError: its file is missing, or its module fails or lacks it.
     """
-    place, attribute = user_code.split(reference)
-    with user_code.importable(place, root) as module_name:
-        with foreign.explained(f"{place} cannot be imported", "install or correct that"):
-            module = importlib.import_module(module_name)
-        if not callable(constructor := getattr(module, attribute, None)):
-            classes = [key for key, value in vars(module).items() if isinstance(value, type)]
-            raise ValueError(registry.unknown_name(f"class of {place}", attribute, classes))
-        yield constructor
+    from pipelines.own_code import loading
+
+    with ExitStack() as stack:
+        with _as_value_error():
+            code = stack.enter_context(loading.imported(reference, root))
+        yield code
+
+
+@contextmanager
+def _as_value_error() -> Iterator[None]:
+    """Raise faults of a user's code as `ValueError`, which is what callers of `models` expect."""
+    try:
+        yield
+    except VSRError as error:
+        raise ValueError(str(error)) from error
 
 
 def check_importable(name: str) -> None:

@@ -481,7 +481,14 @@ def unknown_name(kind: str, name: str, valid: Iterable[str]) -> str:
     by_lower_case = {choice.lower(): choice for choice in choices}
     matches = difflib.get_close_matches(name.lower(), by_lower_case, n=3, cutoff=0.5)
     closest = [by_lower_case[match] for match in matches]
-    hint = f"did you mean {closest[0]!r}? " if closest else ""
+    typos = [choice for choice in closest if _is_typo(name, choice)]
+    hint = f"did you mean {typos[0]!r}? " if typos else ""
     if closest and len(choices) > 12:
         choices = [*closest, f"and {len(choices) - len(closest)} others"]
     return f"unknown {kind} {name!r}: {hint}Known: {', '.join(choices) or 'none'}."
+
+
+def _is_typo(name: str, choice: str) -> bool:
+    """Whether a name has nearly the letters of a choice, or the same ones in another order."""
+    similarity = difflib.SequenceMatcher(None, name.lower(), choice.lower()).ratio()
+    return similarity >= 0.8 or sorted(choice) == sorted(name)

@@ -9,10 +9,12 @@ import inspect
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from pipelines.support import user_code
 from pipelines.support.errors import VSRError, unknown
+
+T = TypeVar("T")
 
 
 class OwnCodeError(VSRError):
@@ -49,11 +51,28 @@ def imported(reference: str, root: Path) -> Iterator[Callable[..., Any]]:
     with user_code.importable(place, root) as module_name:
         with explained(f"{place} cannot be imported", "install or correct that"):
             module = importlib.import_module(module_name)
-        code = getattr(module, name, None)
+            code = getattr(module, name, None)
         if not callable(code):
             known = [key for key, value in vars(module).items() if _is_code(value)]
             raise unknown(f"class or function of {place}", name, known)
         yield code
+
+
+def create(reference: str, root: Path, call: Callable[[Callable[..., Any]], T]) -> T:
+    """Import a user's class or function, and return `call(code)`. Raises like `imported`.
+
+    A class may look others up in a registry, which only an `__init__.py` that was put off would
+    fill (`support/package_inits.py`). If it fails, those files run and it is tried again.
+    """
+    with imported(reference, root) as code:
+        try:
+            return call(code)
+        except (VSRError, ValueError) as error:
+            repository = user_code.repository_of(user_code.split(reference)[0], root)
+            is_lookup = isinstance(error.__cause__, KeyError)
+            if not (is_lookup and repository and repository.run_catalogues()):
+                raise
+        return call(code)
 
 
 def _is_code(value: object) -> bool:

@@ -157,13 +157,12 @@ class Piece:
         This is for optimisers and schedulers, whose state belongs to the caller. The entry's options
         win over `keywords`. Use the object inside `running`.
         """
-        with self._creating({}) as (code, options):
-            return code(*arguments, **(keywords | options))
+        return self._make(lambda code, options: code(*arguments, **(keywords | options)), {})
 
     def definition(self) -> Callable[..., Any]:
         """Import the class or function, and return it, e.g. to inspect its signature."""
-        with self._imported() as code:
-            return code
+        with self._loading():
+            return loading.create(self.entry.code, self.root, lambda code: code)
 
     @contextmanager
     def running(self, seed: Seed | None = None) -> Iterator[None]:
@@ -228,49 +227,55 @@ class Piece:
         return OwnCodeError(f"{self} returns {fault}{place}; {remedy}.")
 
     def _load(self, replaced: Mapping[str, Any]) -> _Loaded:
-        from torch import nn
-
         from models.common.foreign.state import Snapshot
 
-        with self._creating(replaced) as (code, options):
-            is_class = isinstance(code, type)
-            call = code(**options) if is_class else functools.partial(code, **options)
-            if isinstance(call, nn.Module):
-                call.to(self.device)
-                call.train(self.training)
-                call.requires_grad_(False)
+        call = self._make(self._bind, replaced)
         if not callable(call):
             raise OwnCodeError(f"{self} cannot be called: give the class a method `__call__`.")
-        sources = user_code.source_files(self.entry.code, self.root)
-        return _Loaded(call, replaced, Snapshot(call, set(map(str, sources))))
+        repository = user_code.repository_of(user_code.split(self.entry.code)[0], self.root)
+        sources = set(map(str, repository.files.values())) if repository else set()
+        return _Loaded(call, replaced, Snapshot(call, sources))
 
-    @contextmanager
-    def _creating(
-        self, replaced: Mapping[str, Any]
-    ) -> Iterator[tuple[Callable[..., Any], dict[str, Any]]]:
-        """Yield the class or function with its keyword arguments, for the block to call it."""
+    def _bind(self, code: Callable[..., Any], options: dict[str, Any]) -> Any:
+        """Create the instance of a class, or bind a function to its options."""
+        from torch import nn
+
+        if isinstance(code, type):
+            call = target = code(**options)
+        else:
+            call, target = functools.partial(code, **options), code
+        if isinstance(target, nn.Module):
+            target.to(self.device)
+            target.train(self.training)
+            target.requires_grad_(False)
+        return call
+
+    def _make(
+        self, make: Callable[[Callable[..., Any], dict[str, Any]], Any], replaced: Mapping[str, Any]
+    ) -> Any:
+        """Import the code, and return `make(code, options)`."""
         from pipelines.own_code.generators import GlobalGenerators
 
         options = {**self.entry.options, **replaced}
         if self.entry.weights:
             options["weights"] = str(weights.checkpoint(self.entry.weights, self.entry.sha256))
-        # With a fixed seed, a module with random weights is the same on every worker.
-        generators = GlobalGenerators(0, self.device)
-        with self._imported() as code, generators.active(), self._guarded("cannot be created"):
-            yield code, loading.keywords(code, options)
+
+        def call(code: Callable[..., Any]) -> Any:
+            # With a fixed seed, a module with random weights is the same on every worker.
+            with GlobalGenerators(0, self.device).active(), self._guarded("cannot be created"):
+                return make(code, loading.keywords(code, options))
+
+        with self._loading():
+            return loading.create(self.entry.code, self.root, call)
 
     @contextmanager
-    def _imported(self) -> Iterator[Callable[..., Any]]:
+    def _loading(self) -> Iterator[None]:
         from pipelines.own_code.generators import GlobalGenerators
 
         files.enter_workspace()
-        with (
-            _lock,
-            GlobalGenerators(0, self.device).active(),  # some modules seed them when imported
-            self._guarded("cannot be loaded"),
-            loading.imported(self.entry.code, self.root) as code,
-        ):
-            yield code
+        generators = GlobalGenerators(0, self.device)  # some modules seed them when imported
+        with _lock, generators.active(), self._guarded("cannot be loaded"):
+            yield
 
     @contextmanager
     def _guarded(self, failure: str) -> Iterator[None]:

@@ -50,6 +50,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.cpu": "decides how threads wait for each other",
     "pipelines.support.progress": "messages",
     "pipelines.support.settings": "says where the work runs and which inputs are refused",
+    "pipelines.support.spelling": "messages",
     "pipelines.support.system": "names the operating system",
     "stages.common": "starts and ends a stage",
 }

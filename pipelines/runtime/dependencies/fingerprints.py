@@ -234,8 +234,7 @@ def _of_profiles(root: Path) -> dict[Path, dict[str, str]]:
 def _digest_of(training: params.Training) -> str:
     # As for a recipe that DVC tracks, `validate_every` counts only if it can change the weights.
     ignored = None if training.selects else {"validate_every"}
-    text = training.model_dump_json(exclude=ignored, exclude_defaults=True)
-    return hashlib.sha256(text.encode()).hexdigest()
+    return training.model_dump_json(exclude=ignored, exclude_defaults=True)
 
 
 def _hash_files(files: Mapping[str, Path], root: Path) -> dict[str, str]:

@@ -190,6 +190,15 @@ class Table:
         return tuple(row for row in self.rows if any(place.entries for place in row.places))
 
     @property
+    def scored_pairs(self) -> list[int]:
+        """The indices of the pairs on which at least one method has a value."""
+        indices = []
+        for index in range(len(self.pairs)):
+            if any(row.places[index].entries for row in self.rows):
+                indices.append(index)
+        return indices
+
+    @property
     def absent(self) -> str:
         """A text that lists the methods without any value, and the reasons."""
         return named(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import io
 import re
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -448,12 +449,15 @@ def _label(axes: Axes, horizontal: str, metric: Heading) -> None:
 def svg(figure: Figure, name: str, description: str) -> Markup:
     """Render a figure as an SVG element that uses the page's colours. `name` prefixes its ids."""
     buffer = io.StringIO()
-    figure.savefig(
-        buffer,
-        format="svg",
-        transparent=True,
-        metadata={"Date": None, "Creator": None, "Format": None, "Type": None},
-    )
+    with warnings.catch_warnings():
+        # The SVG holds text, which the browser draws with its own fonts.
+        warnings.filterwarnings("ignore", "Glyph .* missing from font")
+        figure.savefig(
+            buffer,
+            format="svg",
+            transparent=True,
+            metadata={"Date": None, "Creator": None, "Format": None, "Type": None},
+        )
     text = buffer.getvalue()
     text = text[text.index("<svg") :]
     text = re.sub(rf'\bid="{_of_method("")}', 'data-method="', text)

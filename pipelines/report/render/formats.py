@@ -58,8 +58,8 @@ def markdown(table: Table) -> str:
         return f"{text}<br>{printed.text} {difference}{printed.sign}{notes(printed.notes)}"
 
     header = ["method"] + [
-        f"{escape(pair.label)}<br>{metric.label} "
-        f"({escape(pair.protocol)}){', ' + metric.unit if metric.unit else ''}"
+        f"{escape(pair.label)}<br>{escape(metric.label)} "
+        f"({escape(pair.protocol)}){', ' + escape(metric.unit) if metric.unit else ''}"
         for pair in table.pairs
         for metric in table.metrics
     ]

@@ -3,42 +3,11 @@
 from __future__ import annotations
 
 from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
+from pipelines.report.render import latex_text
+from pipelines.report.render.latex_text import escape as escape
 from pipelines.results import LOSSY, MISALIGNED
 
-_SPECIAL = str.maketrans(
-    {character: f"\\{character}" for character in "&%$#_{}"}
-    | {
-        "\\": r"\textbackslash{}",
-        "~": r"\textasciitilde{}",
-        "^": r"\textasciicircum{}",
-        "`": r"\textasciigrave{}",
-    }
-    | {
-        "<": r"\textless{}",
-        ">": r"\textgreater{}",
-        "|": r"\textbar{}",
-        "[": "{[}",
-        "]": "{]}",
-        "*": "{*}",
-    }
-    | {
-        "×": r"$\times$",
-        "·": r"$\cdot$",
-        "σ": r"$\sigma$",
-        "−": "$-$",
-        "–": "--",
-        "⁻": "$^-$",
-        "³": "$^3$",
-        "↑": r"$\uparrow$",
-        "↓": r"$\downarrow$",
-    }
-)
 _MARKS = {PARTIAL: r"$^\dagger$", LOSSY: r"$^\ddagger$", MISALIGNED: r"$^\ast$"}
-
-
-def escape(text: str) -> str:
-    """Escape text for LaTeX, on one line."""
-    return " ".join(text.split()).translate(_SPECIAL)
 
 
 def latex(table: Table) -> str:
@@ -47,44 +16,47 @@ def latex(table: Table) -> str:
     The best value is bold, the second-best underlined. A method's name carries a symbol from
     `_MARKS` for each of its caveats.
     """
-    pairs = [
-        index
-        for index in range(len(table.pairs))
-        if any(row.places[index].entries for row in table.shown)
-    ]
+    pairs = table.scored_pairs
     span = len(table.metrics)
-    titles = [f"{table.pairs[index].label} ({table.pairs[index].protocol})" for index in pairs]
-    lines = [
-        row("", *(rf"\multicolumn{{{span}}}{{c}}{{{escape(title)}}}" for title in titles)),
-        " ".join(
-            rf"\cmidrule(lr){{{2 + span * place}-{1 + span * (place + 1)}}}"
-            for place in range(len(pairs))
-        ),
-        row("Method", *[_heading(metric) for metric in table.metrics] * len(pairs)),
-        r"\midrule",
-    ]
+    titles = [""]
+    rules = []
+    for place, index in enumerate(pairs):
+        pair = table.pairs[index]
+        title = escape(f"{pair.label} ({pair.protocol})")
+        titles.append(rf"\multicolumn{{{span}}}{{c}}{{{title}}}")
+        first_column = 2 + span * place  # counted from 1, after the column of the methods
+        rules.append(rf"\cmidrule(lr){{{first_column}-{first_column + span - 1}}}")
+    headings = [_heading(metric) for metric in table.metrics]
+    lines = [row(*titles), " ".join(rules), row("Method", *headings * len(pairs)), r"\midrule"]
+    used_caveats = set()
     for shown in table.shown:
-        values = [
-            [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
-            for index in pairs
-        ]
-        lines.append(
-            row(
-                escape(shown.name) + "".join(map(_MARKS.__getitem__, _caveats(shown))),
-                *(text for texts in values for text in texts),
-            )
-        )
-    used = {caveat for shown in table.shown for caveat in _caveats(shown)}
-    legend = "".join(f" {mark}: {caveat}." for caveat, mark in _MARKS.items() if caveat in used)
-    caption = f"{escape(table.title.rstrip('.'))}.{legend}"
+        caveats = _caveats(shown)
+        used_caveats.update(caveats)
+        cells = [escape(shown.name) + "".join(_MARKS[caveat] for caveat in caveats)]
+        for index in pairs:
+            cells += [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
+        lines.append(row(*cells))
+    caption = f"{escape(table.title.rstrip('.'))}."
+    for caveat, mark in _MARKS.items():
+        if caveat in used_caveats:
+            caption += f" {mark}: {caveat}."
     return floating(table.key, caption, "l" + "c" * span * len(pairs), lines)
 
 
 def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
-    """Wrap the lines of a `tabular` in a `table` with the label `tab:<label>`. Nothing is escaped."""
+    """Wrap the lines of a `tabular` in a `table` with the label `tab:<label>`. Nothing is escaped.
+
+    Comments above it say which package it needs, and which compiler if pdflatex will not do.
+    """
+    needs = [r"% needs \usepackage{booktabs}"]
+    unknown = latex_text.unknown_to_pdflatex("".join([caption, *lines]))
+    if unknown:
+        needs.append(
+            f"% needs xelatex or lualatex, and a font that has these characters: {unknown}"
+        )
     return "\n".join(
         [
-            r"% needs \usepackage{booktabs}",
+            *needs,
             r"\begin{table}",
             r"  \centering",
             rf"  \caption{{{caption}}}",

@@ -8,6 +8,7 @@ from importlib import metadata
 import imageio_ffmpeg
 
 PACKAGES = {
+    "vsr": "vsr",
     "torch": "torch",
     "torchvision": "torchvision",
     "ray": "ray",

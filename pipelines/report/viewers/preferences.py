@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,9 +19,12 @@ from pipelines.report.analysis import tables
 from pipelines.report.viewers import votes
 from pipelines.report.viewers.votes import Stimulus
 from pipelines.results import Cell, current
+from pipelines.support.notes import briefly
 
 if TYPE_CHECKING:
     from pipelines.report.viewers.scaling import Estimate
+
+log = logging.getLogger(__name__)
 
 COLUMNS = ("Method", "Preferred", "Bradley–Terry score")
 METHOD = (
@@ -41,22 +45,12 @@ class Study:
 
     def rows(self) -> list[tuple[str, str, str]]:
         """The `COLUMNS` of each method, the most preferred first."""
-
-        def write(estimate: Estimate, form: str) -> str:
-            value, *interval = (
-                format(each, form).replace("-", "−") for each in estimate if each is not None
-            )
-            return f"{value} ({' to '.join(interval)})" if interval else value
-
         ranking = self.scores or self.rates
-        return [
-            (
-                name,
-                write(self.rates[name], ".0%"),
-                write(self.scores[name], "+.2f") if self.scores else "too few votes",
-            )
-            for name in sorted(ranking, key=lambda name: -ranking[name].value)
-        ]
+        rows = []
+        for name in sorted(ranking, key=lambda name: -ranking[name].value):
+            score = _format(self.scores[name], "+.2f") if self.scores else "too few votes"
+            rows.append((name, _format(self.rates[name], ".0%"), score))
+        return rows
 
     def metric_rows(self) -> list[tuple[str, str]]:
         """Each metric with the share of the votes that it agrees with, the highest first."""
@@ -64,11 +58,27 @@ class Study:
         return [(tables.heading(name).label, f"{share:.0%}") for name, share in ranked]
 
 
+def _format(estimate: Estimate, form: str) -> str:
+    """Format an estimate and its interval, if it has one: `80% (61% to 92%)`."""
+    text = f"{estimate.value:{form}}"
+    if estimate.low is not None:
+        text += f" ({estimate.low:{form}} to {estimate.high:{form}})"
+    return text.replace("-", "−")
+
+
 def studies(root: Path, params: Params, cells: Sequence[Cell]) -> list[Study]:
-    """The study of each suite that has votes. Raises like `votes.read`."""
+    """Sum up the votes in the workspace `root`, in one study for each suite that has any.
+
+    A vote counts only while both of its videos are the frames of a current result in `cells`.
+
+    Raises:
+        VSRError: see `votes.read`.
+    """
     open_store = cache(Store)
+    current_cells = current(cells)
 
     def shows(cell: Cell, seen: Stimulus) -> bool:
+        """Whether a result has the frames that the viewers saw."""
         if (cell.corpus, cell.degradation) != (seen.corpus, seen.degradation):
             return False
         if cell.inputs.get(cell.store) == seen.store:
@@ -80,18 +90,45 @@ def studies(root: Path, params: Params, cells: Sequence[Cell]) -> list[Study]:
 
     @cache
     def result_of(seen: Stimulus) -> Cell | None:
+        # A method that params.yaml no longer has may have been renamed to any other.
         names = [seen.method] if seen.method in params.tested else params.tested
         return next(
-            (cell for cell in current(cells) if cell.method in names and shows(cell, seen)), None
+            (cell for cell in current_cells if cell.method in names and shows(cell, seen)), None
         )
 
     by_suite = defaultdict(list)
     for vote in votes.read(root):
         by_suite[vote.winner.suite].append((vote, result_of(vote.winner), result_of(vote.loser)))
-    return [_study(suite, by_suite[suite]) for suite in sorted(by_suite)]
+    unread = _about_unread_files(root)
+    if unread:
+        _warn_once(root, unread)
+    return [_study(suite, by_suite[suite], unread) for suite in sorted(by_suite)]
 
 
-def _study(suite: str, cast: list[tuple[votes.Vote, Cell | None, Cell | None]]) -> Study:
+def _about_unread_files(root: Path) -> str:
+    """A sentence that names the files in `votes/` whose votes do not count; empty without any."""
+    files = votes.unread(root)
+    if not files:
+        return ""
+    return f"Not counted, as votes are read only from CSV files and ZIP archives: {briefly(files)}."
+
+
+@cache
+def _warn_once(root: Path, text: str) -> None:
+    """Log a warning once per workspace: the stage `report` sums up the votes twice."""
+    log.warning(text)
+
+
+def _study(
+    suite: str, cast: list[tuple[votes.Vote, Cell | None, Cell | None]], unread: str
+) -> Study:
+    """Sum up a suite's votes.
+
+    Args:
+        cast: each vote, with the current results of its winner and its loser. None stands for
+            frames that are outdated.
+        unread: see `_about_unread_files`.
+    """
     from pipelines.report.viewers import scaling  # statsmodels takes a second to import
 
     rows = []
@@ -103,9 +140,7 @@ def _study(suite: str, cast: list[tuple[votes.Vote, Cell | None, Cell | None]]) 
             continue
         clip = vote.winner.clip
         rows.append((vote.viewer, f"{winner.corpus}/{clip}", winner.method, loser.method))
-        won, lost = (
-            own.metrics if (own := cell.lead.clips.get(clip)) else {} for cell in (winner, loser)
-        )
+        won, lost = _scores_of(winner, clip), _scores_of(loser, clip)
         for metric in tables.headings(won.keys() & lost.keys()):
             lead = won[metric.name] - lost[metric.name]
             agreeing[metric.name].append(float((lead > 0) == metric.higher) if lead else 0.5)
@@ -118,10 +153,16 @@ def _study(suite: str, cast: list[tuple[votes.Vote, Cell | None, Cell | None]]) 
             f" Left out, as they were cast on outdated frames of {', '.join(sorted(outdated))}: "
             f"{outdated.total()}. To renew them, run `vsr repro` and `vsr viewers {suite}`."
         )
-    return Study(
-        suite,
-        summary,
-        {name: scaling.preference(table, name) for name in sorted({*table.winner, *table.loser})},
-        scaling.scores(table) if rows else {},
-        {name: fmean(values) for name, values in agreeing.items()},
-    )
+    if unread:
+        summary += f" {unread}"
+    methods = sorted({*table.winner, *table.loser})
+    rates = {name: scaling.preference(table, name) for name in methods}
+    scores = scaling.scores(table) if rows else {}
+    agreement = {name: fmean(values) for name, values in agreeing.items()}
+    return Study(suite, summary, rates, scores, agreement)
+
+
+def _scores_of(cell: Cell, clip: str) -> dict[str, float]:
+    """A result's value of each metric on one clip; none if its lead protocol skips the clip."""
+    scores = cell.lead.clips.get(clip)
+    return scores.metrics if scores else {}

@@ -1,21 +1,29 @@
 """Preference rates and Bradley–Terry scores, with intervals over viewers and clips.
 
-Both are regressions of statsmodels, with errors that are clustered by viewer and by clip.
+Votes are not independent: a viewer has a taste, and a clip suits some methods. So both estimates
+start from a logistic regression whose errors are clustered by viewer and by clip. That tells how
+many independent votes the study is worth.
+
+Neither interval is "estimate ± standard error". When one method wins nearly every vote, the
+standard error in log-odds grows faster than the estimate, and 40 of 40 votes would look less
+certain than 32 of 40 (Hauck and Donner, JASA 72, 1977).
 """
 
 from __future__ import annotations
 
 import warnings
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 import pandas as pd
-from scipy import special, stats
+from scipy import optimize, special, stats
 from statsmodels.genmod.families import Binomial
-from statsmodels.genmod.generalized_linear_model import GLM
+from statsmodels.genmod.generalized_linear_model import GLM, GLMResults
 from statsmodels.stats.sandwich_covariance import cov_cluster_2groups
 
 from pipelines.report.analysis.statistics import LEVEL
+
+_TAIL = (1 - LEVEL) / 2
 
 
 class Estimate(NamedTuple):
@@ -29,59 +37,128 @@ class Estimate(NamedTuple):
 def scores(votes: pd.DataFrame) -> dict[str, Estimate]:
     """Each method's score in log-odds, with a mean of 0; empty unless votes link all methods.
 
-    `votes` has the columns `viewer`, `clip`, `winner` and `loser`.
+    The intervals are those of the profile likelihood, with `_worth_of_a_vote` as each vote's weight.
+
+    Args:
+        votes: one row per vote, with the columns `viewer`, `clip`, `winner` and `loser`.
     """
     methods = sorted({*votes.winner, *votes.loser})
+    # (votes, methods): +1 for a vote's winner, -1 for its loser.
     signs = np.array([1.0 * (votes.winner == name) - (votes.loser == name) for name in methods]).T
-    contrasts = np.vstack([np.eye(len(methods) - 1), -np.ones(len(methods) - 1)])
     if np.linalg.matrix_rank(signs) < len(methods) - 1:
         return {}
-    _, pairs, counts = np.unique(abs(signs), axis=0, return_inverse=True, return_counts=True)
-    estimates = _regress(votes, signs @ contrasts, counts[pairs], contrasts)
-    return dict(zip(methods, estimates, strict=True))
+    # All scores but the last are fitted. The last is minus their sum, so that the mean is 0.
+    contrasts = np.vstack([np.eye(len(methods) - 1), -np.ones(len(methods) - 1)])
+    _, pair_of_vote, counts = np.unique(abs(signs), axis=0, return_inverse=True, return_counts=True)
+    fit = _regress(signs @ contrasts, counts[pair_of_vote])
+    values = contrasts @ fit.params
+    worths = _worth_of_a_vote(votes, fit, contrasts)
+    estimates = {}
+    for index, method in enumerate(methods):
+        value = float(values[index])
+        if worths is None:
+            estimates[method] = Estimate(value)
+        else:
+            low = -_highest_plausible(fit, -contrasts[index], worths[index])
+            high = _highest_plausible(fit, contrasts[index], worths[index])
+            estimates[method] = Estimate(value, low, high)
+    return estimates
 
 
 def preference(votes: pd.DataFrame, method: str) -> Estimate:
-    """The share of its comparisons that a method won, from 0 to 1; see `scores` for `votes`."""
+    """The share of its comparisons that a method won, from 0 to 1; see `scores` for `votes`.
+
+    The interval is Clopper and Pearson's, for the number of independent votes that the study is
+    worth (Korn and Graubard, Survey Methodology 24, 1998).
+    """
     own = votes[(votes.winner == method) | (votes.loser == method)]
     won = (own.winner == method).to_numpy()
-    ((_, low, high),) = _regress(
-        own, 2.0 * won[:, None] - 1, np.full(len(own), len(own)), np.eye(1)
-    )
     rate = float(won.mean())
-    if low is None or high is None:
+    fit = _regress(2.0 * won[:, None] - 1, np.full(len(own), len(own)))
+    worths = _worth_of_a_vote(own, fit, np.eye(1))
+    if worths is None:
         return Estimate(rate)
-    return Estimate(
-        rate, min(rate, float(special.expit(low))), max(rate, float(special.expit(high)))
-    )
+    wins = rate * len(own) * worths[0]
+    losses = (1 - rate) * len(own) * worths[0]
+    low = float(stats.beta.ppf(_TAIL, wins, losses + 1)) if wins else 0.0
+    high = float(stats.beta.isf(_TAIL, wins + 1, losses)) if losses else 1.0
+    return Estimate(rate, low, high)
 
 
-def _regress(votes: pd.DataFrame, design: Any, counts: Any, contrasts: Any) -> list[Estimate]:
-    """Fit the log-odds of the votes' winners, and estimate each row of `contrasts`.
+def _regress(design: np.ndarray, votes_on_pair: np.ndarray) -> GLMResults:
+    """Fit the log-odds that each vote's winner wins.
 
-    `counts` are the votes on each vote's pair. Every pair gets one tie more, so that a method
-    which never wins has a finite score.
+    Every pair of methods gets one extra tie, spread over its votes, so that a method which never
+    wins has a finite score.
+
+    Args:
+        design: (votes, parameters); a row times the parameters is that vote's log-odds.
+        votes_on_pair: (votes,), the number of votes on the same two methods.
     """
+    won = (votes_on_pair + 0.5) / (votes_on_pair + 1)
     with warnings.catch_warnings(action="ignore"):  # of a perfect fit, if all viewers agree
-        fit = GLM((counts + 0.5) / (counts + 1), design, Binomial()).fit()
-    values = contrasts @ fit.params
-    viewers, clips = (pd.factorize(votes[column])[0] for column in ("viewer", "clip"))
-    if not viewers.max() or not clips.max() or not fit.df_resid:
-        return [Estimate(float(value)) for value in values]
-    variances = [
-        np.diag(contrasts @ covariance @ contrasts.T)
-        for covariance in (*cov_cluster_2groups(fit, viewers, clips), fit.cov_params())
-    ]
+        return GLM(won, design, Binomial()).fit()
+
+
+def _worth_of_a_vote(
+    votes: pd.DataFrame, fit: GLMResults, contrasts: np.ndarray
+) -> np.ndarray | None:
+    """How many independent votes one vote is worth, between 0 and 1, for each row of `contrasts`.
+
+    It falls if viewers or clips disagree with each other, and if there are few of them, since their
+    disagreement is then poorly known. It is None with only one viewer or one clip.
+    """
+    viewers = pd.factorize(votes["viewer"])[0]
+    clips = pd.factorize(votes["clip"])[0]
+    # Both are numbered from 0, so the highest number is their degrees of freedom.
+    viewer_freedom, clip_freedom = viewers.max(), clips.max()
+    if not viewer_freedom or not clip_freedom or not fit.df_resid:
+        return None
+
+    def variance(covariance: np.ndarray) -> np.ndarray:
+        return np.diag(contrasts @ covariance @ contrasts.T)
+
+    by_both, by_viewer, by_clip = map(variance, cov_cluster_2groups(fit, viewers, clips))
+    independent = variance(fit.cov_params())
     # With few clusters, the two-way variance can be below that of independent votes.
-    variance = np.max(variances, axis=0)
-    _, by_viewer, by_clip, _ = variances
-    spread = by_viewer**2 / viewers.max() + by_clip**2 / clips.max()  # Satterthwaite
+    clustered = np.max([by_both, by_viewer, by_clip, independent], axis=0)
+
+    # Satterthwaite's degrees of freedom, but at least those of the smaller group.
+    spread = by_viewer**2 / viewer_freedom + by_clip**2 / clip_freedom
     freedom = (by_viewer + by_clip) ** 2 / np.maximum(spread, 1e-30)
-    reach = (
-        stats.t.ppf((1 + LEVEL) / 2, np.maximum(freedom, min(viewers.max(), clips.max())))
-        * variance**0.5
+    freedom = np.maximum(freedom, min(viewer_freedom, clip_freedom))
+    widening = stats.t.isf(_TAIL, freedom) / stats.norm.isf(_TAIL)
+    return np.asarray(independent / clustered / widening**2)
+
+
+def _highest_plausible(fit: GLMResults, contrast: np.ndarray, worth: float) -> float:
+    """The highest `contrast @ parameters` that a likelihood-ratio test does not reject at `LEVEL`.
+
+    Each vote counts `worth` times in the likelihood.
+    """
+    design, won = fit.model.exog, fit.model.endog
+
+    def log_likelihood(parameters: np.ndarray) -> float:
+        log_odds = design @ parameters
+        return float(won @ log_odds - np.logaddexp(0, log_odds).sum())
+
+    def gradient(parameters: np.ndarray) -> np.ndarray:
+        return np.asarray(design.T @ (won - special.expit(design @ parameters)))
+
+    lowest_likelihood = log_likelihood(fit.params) - stats.norm.isf(_TAIL) ** 2 / (2 * worth)
+    # At the fit itself the gradient is 0 and shows no direction. Start one standard error away.
+    direction = fit.cov_params() @ contrast
+    start = fit.params + direction / np.sqrt(contrast @ direction)
+    found = optimize.minimize(
+        lambda parameters: -contrast @ parameters,
+        start,
+        jac=lambda parameters: -contrast,
+        method="SLSQP",
+        constraints={
+            "type": "ineq",
+            "fun": lambda parameters: log_likelihood(parameters) - lowest_likelihood,
+            "jac": gradient,
+        },
+        options={"maxiter": 1000},
     )
-    return [
-        Estimate(*map(float, row))
-        for row in zip(values, values - reach, values + reach, strict=True)
-    ]
+    return float(contrast @ found.x)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import csv
+import zipfile
+import zlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from pydantic import TypeAdapter
 
@@ -15,6 +17,11 @@ from pipelines.support.checkout import VOTES
 from pipelines.support.errors import VSRError
 
 COLUMNS = ("viewer", "left", "right", "chosen")
+
+_TEXT = (".csv", ".tsv", ".txt")
+_WORKBOOKS = (".xlsx", ".xls", ".ods", ".numbers")
+_LARGEST = 10_000_000
+"""The most bytes that are unpacked for one file of an archive. A vote takes about 55."""
 
 
 class Stimulus(Record):
@@ -55,63 +62,136 @@ def write_key(root: Path, study: str, stimuli: list[Stimulus]) -> Path:
 
 
 def read(root: Path) -> list[Vote]:
-    """All votes of a workspace. One that is in several files counts once.
+    """All votes of a workspace, also from ZIP archives. One that is in several files counts once.
 
     Raises:
         VSRError: a file is damaged, names an unknown video, or contradicts another.
     """
-    stimuli: dict[str, Stimulus] = {}
-    for file in sorted((root / VOTES).glob("keys/[!.]*.json")):
+    stimuli = _read_keys(root)
+    votes: dict[tuple[str, ...], Vote] = {}
+    for file, content in _files(root):
+        if content is None:
+            continue
+        for where, vote in _parse(file, content, stimuli):
+            comparison = (vote.viewer, *sorted([vote.winner.code, vote.loser.code]))
+            if votes.setdefault(comparison, vote) != vote:
+                raise VSRError(
+                    f"{where} contradicts another vote of {vote.viewer}: keep only that viewer's "
+                    "last file."
+                )
+    return [votes[comparison] for comparison in sorted(votes)]
+
+
+def unread(root: Path) -> list[str]:
+    """The files in `votes/` that `read` skips because of their type, as paths from the workspace."""
+    return [file.relative_to(root).as_posix() for file, content in _files(root) if content is None]
+
+
+def _key_files(root: Path) -> list[Path]:
+    return sorted((root / VOTES).glob("keys/[!.]*.json"))
+
+
+def _read_keys(root: Path) -> dict[str, Stimulus]:
+    """The videos of all pages that were ever written, by their `code`."""
+    stimuli = {}
+    for file in _key_files(root):
         try:
-            stimuli |= {each.code: each for each in _KEY.validate_json(file.read_bytes())}
+            key = _KEY.validate_json(file.read_bytes())
         except ValueError as error:
             raise VSRError(f"{file} is damaged: restore it from git.") from error
-    votes: dict[tuple[str, ...], Vote] = {}
+        stimuli |= {stimulus.code: stimulus for stimulus in key}
+    return stimuli
+
+
+def _files(root: Path) -> Iterator[tuple[Path, bytes | None]]:
+    """Yield each file in `votes/` but the keys, with its content; None if it is no file of votes.
+
+    A ZIP archive counts as a folder.
+    """
+    keys = _key_files(root)
     for file in digests.files_below(root / VOTES):
-        if file.suffix.lower() in (".xlsx", ".xls", ".ods", ".numbers"):
-            raise VSRError(f"{file} is a workbook: save it as CSV, and move it out of {VOTES}/.")
-        for where, vote in (
-            _read(file, stimuli) if file.suffix.lower() in (".csv", ".tsv", ".txt") else ()
-        ):
-            if (
-                votes.setdefault((vote.viewer, *sorted([vote.winner.code, vote.loser.code])), vote)
-                != vote
-            ):
-                raise VSRError(
-                    f"{where} contradicts another vote of {vote.viewer}: keep only that viewer's last file."
-                )
-    return [votes[key] for key in sorted(votes)]
+        if file.suffix.lower() == ".zip":
+            yield from _archived_files(file)
+        elif _holds_votes(file):
+            yield file, file.read_bytes()
+        elif file not in keys:
+            yield file, None
 
 
-def _read(file: Path, stimuli: Mapping[str, Stimulus]) -> Iterator[tuple[str, Vote]]:
-    """Yield a file's votes with their places, in any encoding and with any usual separator."""
-    data = file.read_bytes()
-    text = data.decode(
-        "utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace"
-    )
+def _archived_files(archive: Path) -> Iterator[tuple[Path, bytes | None]]:
+    """Like `_files`, for the files in a ZIP archive. Nothing is written to disk."""
+    try:
+        with zipfile.ZipFile(archive) as opened:
+            for member in opened.infolist():
+                name = PurePosixPath(member.filename.lstrip("/"))
+                # macOS adds a hidden `._NAME` beside each file.
+                if member.is_dir() or name.name.startswith("."):
+                    continue
+                file = archive / name
+                if not _holds_votes(file):
+                    yield file, None
+                elif member.file_size > _LARGEST:
+                    raise VSRError(f"{file} is too large for a file of votes: remove it.")
+                else:
+                    yield file, opened.read(member)
+    except (zipfile.BadZipFile, zlib.error, RuntimeError, EOFError) as error:
+        raise VSRError(
+            f"{archive} is damaged or has a password: put its CSV files into {VOTES}/ in its place."
+        ) from error
+
+
+def _holds_votes(file: Path) -> bool:
+    """Whether a file's name is that of a text file.
+
+    Raises:
+        VSRError: it is a workbook, which very likely holds votes but cannot be read.
+    """
+    if file.suffix.lower() in _WORKBOOKS:
+        raise VSRError(f"{file} is a workbook: save it as CSV, and move it out of {VOTES}/.")
+    return file.suffix.lower() in _TEXT
+
+
+def _rows(content: bytes) -> Iterator[tuple[int, list[str]]]:
+    """Yield the line number and the cells, in lower case, of each row of a CSV file that has any.
+
+    Spreadsheets save such a file as UTF-8 or UTF-16, with commas, semicolons or tabs.
+    """
+    has_utf16_mark = content[:2] in (b"\xff\xfe", b"\xfe\xff")
+    text = content.decode("utf-16" if has_utf16_mark else "utf-8-sig", "replace")
     lines = text.lower().replace("\0", "?").splitlines()
     reader = csv.reader(lines, delimiter=max(",;\t", key=text.count), skipinitialspace=True)
-    rows = ([cell.strip() for cell in row] for row in reader)
-    header = next((row for row in rows if any(row) and not row[0].startswith("sep=")), [])
+    for row in reader:
+        cells = [cell.strip() for cell in row]
+        if any(cells) and not cells[0].startswith("sep="):  # Excel's hint at the separator
+            yield reader.line_num, cells
+
+
+def _parse(
+    file: Path, content: bytes, stimuli: Mapping[str, Stimulus]
+) -> Iterator[tuple[str, Vote]]:
+    """Yield each vote of a file, after its file and line as the beginning of a message."""
+    rows = _rows(content)
+    _, header = next(rows, (0, []))
     if not {*COLUMNS} <= {*header}:
         raise VSRError(
             f"{file} lacks the columns {', '.join(COLUMNS)}: give the file that the page saved."
         )
-    for row in (row for row in rows if any(row) and row != header):
-        where = f"{file}, line {reader.line_num},"
-        viewer, left, right, chosen = (
-            dict(zip(header, row, strict=False)).get(key, "") for key in COLUMNS
-        )
+    for number, row in rows:
+        if row == header:  # several files were joined into one
+            continue
+        where = f"{file}, line {number},"
+        by_column = dict(zip(header, row, strict=False))
+        viewer, left, right, chosen = (by_column.get(column, "") for column in COLUMNS)
         if not viewer or chosen not in ("left", "right"):
             raise VSRError(f"{where} needs a viewer, and `left` or `right` as chosen: correct it.")
         if not {left, right} <= stimuli.keys():
             raise VSRError(
-                f"{where} names a video that {VOTES}/keys lacks: add the key of its page, or remove the line."
+                f"{where} names a video that {VOTES}/keys lacks: add the key of its page, or "
+                "remove the line."
             )
         pair = stimuli[left], stimuli[right]
-        if (
-            left == right
-            or len({(each.suite, each.corpus, each.degradation, each.clip) for each in pair}) > 1
-        ):
+        clips = {(each.suite, each.corpus, each.degradation, each.clip) for each in pair}
+        if left == right or len(clips) > 1:
             raise VSRError(f"{where} compares videos that no page shows together: remove it.")
-        yield where, Vote(viewer, *(pair if chosen == "left" else pair[::-1]))
+        winner, loser = pair if chosen == "left" else pair[::-1]
+        yield where, Vote(viewer, winner, loser)

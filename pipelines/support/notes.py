@@ -44,3 +44,8 @@ def briefly(names: Sequence[str]) -> str:
     """Join names as "a, b and c". More than four are shortened to "a, b, c and N more"."""
     *first, last = names if len(names) <= 4 else (*names[:3], f"{len(names) - 3} more")
     return f"{', '.join(first)} and {last}" if first else last
+
+
+def counted(number: int, noun: str) -> str:
+    """A number with its noun, whose plural ends in s: "1 crop", "1,200 steps"."""
+    return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"

@@ -12,6 +12,7 @@ from pipelines.params import Claim, Params, controls
 from pipelines.report.analysis import facts, overview, statistics, tables
 from pipelines.report.analysis.statistics import Difference
 from pipelines.results import Cell
+from pipelines.support.notes import counted
 
 CONFIRMED, NOT_SIGNIFICANT, CONTRADICTED = "confirmed", "not significant", "contradicted"
 NEGLIGIBLE = "negligible"
@@ -112,9 +113,9 @@ class Finding:
         if self.effect is None:
             return f"No result: {self.why}."
         size = [f"{self.parameters:,} parameters"] if self.parameters else []
-        size += [_count_phrase(self.steps, "step"), _count_phrase(self.seeds, "seed")]
+        size += [counted(self.steps, "step"), counted(self.seeds, "seed")]
         sentences = [
-            f"{', '.join(size)}; {_count_phrase(self.effect.clips, 'clip')} of "
+            f"{', '.join(size)}; {counted(self.effect.clips, 'clip')} of "
             f"{' and '.join(self.corpora)} under {self.claim.degradation}"
         ]
         if self.gmacs and self.gmacs[0] != self.gmacs[1]:
@@ -158,10 +159,6 @@ class Finding:
 
     def _format_value(self, value: float | None) -> str:
         return "–" if value is None else self.metric.write_difference(value)
-
-
-def _count_phrase(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'s' * (number != 1)}"
 
 
 class _Incomplete(Exception):
@@ -299,7 +296,7 @@ def count(found: Sequence[Finding]) -> str:
     verdicts = CONFIRMED, NEGLIGIBLE, NOT_SIGNIFICANT, CONTRADICTED
     names = {verdict: verdict for verdict in verdicts} | {NO_RESULT: "without a result"}
     parts = [f"{counts[verdict]} {name}" for verdict, name in names.items() if counts[verdict]]
-    return f"{_count_phrase(len(found), 'claim')}: {', '.join(parts)}." if found else ""
+    return f"{counted(len(found), 'claim')}: {', '.join(parts)}." if found else ""
 
 
 def record(finding: Finding) -> dict[str, str | float | None]:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from pipelines import weights
 from pipelines.params import (
-    Choice,
     Dis,
     Experiment,
     External,
@@ -18,19 +17,20 @@ from pipelines.params import (
     Params,
     Raft,
     Sam,
-    Schedule,
     Start,
-    Step,
     Training,
 )
 from pipelines.params.base import HUB_NAME
 from pipelines.params.methods import PIPELINE
+from pipelines.params.priors import OwnPrior
 from pipelines.params.references import IN_STEP, NO_PRIOR
+from pipelines.report.analysis import recipes as described
 from pipelines.report.analysis import tables
 from pipelines.report.papers.citations import TEST_SETS, test_set
 from pipelines.report.papers.comparable import comparable
 from pipelines.report.papers.published import Published, headline
 from pipelines.results import MEASURED, Cell, Cost, Timing, read_measured
+from pipelines.support.notes import counted
 
 
 @dataclass(frozen=True)
@@ -219,15 +219,21 @@ def behind(params: Params, cells: Iterable[Cell]) -> Params:
     }
     degraded = {degradation for _, _, degradation in tested}
     degradations = [name for name in params.tests.degradations if name in degraded]
+    used_priors = {prior for prior, _ in guides}
+
+    def in_use(entries: dict[str, FramesPrior]) -> dict[str, FramesPrior]:
+        return {key: each for key, each in entries.items() if (each.prior, each.frames) in guides}
+
+    kept_starts = {name: start for name, start in params.starts.items() if name in networks}
+    kept_priors = {name: prior for name, prior in params.priors.items() if name in used_priors}
     return params.model_copy(
         update={
             "experiments": experiments,
-            "starts": {name: each for name, each in params.starts.items() if name in networks},
+            "starts": kept_starts,
+            "priors": kept_priors,
             "tests": params.tests.model_copy(update={"degradations": degradations}),
-            **{
-                kind: {key: it for key, it in entries.items() if (it.prior, it.frames) in guides}
-                for kind, entries in (("masks", params.masks), ("flows", params.flows))
-            },
+            "masks": in_use(params.masks),
+            "flows": in_use(params.flows),
         }
     )
 
@@ -241,21 +247,21 @@ def _ancestry(params: Params, name: str) -> Iterator[str]:
 
 
 def priors(params: Params) -> list[Prior]:
-    """Describe each mask and flow prior of params.yaml, with the experiments that train on it."""
-    return [
-        Prior(
-            kind,
-            entry.frames,
-            *_model(params.priors[entry.prior]),
-            tuple(
-                name
-                for name, experiment in params.experiments.items()
-                if _trains_with(experiment, entry)
-            ),
-        )
-        for kind, entries in (("masks", params.masks), ("flows", params.flows))
-        for entry in entries.values()
-    ]
+    """Describe the masks, flows and own priors of params.yaml, with the experiments they guide."""
+    found = []
+    for kind, entries in ("masks", params.masks), ("flows", params.flows):
+        for entry in entries.values():
+            model, stand_in_for = _model(params.priors[entry.prior])
+            guided = [
+                name for name, each in params.experiments.items() if _trains_with(each, entry)
+            ]
+            found.append(Prior(kind, entry.frames, model, stand_in_for, tuple(guided)))
+    # An own prior has no entry that names its frames: it is computed wherever a method reads it.
+    for key, prior in params.priors.items():
+        if isinstance(prior, OwnPrior):
+            guided = [name for name, each in params.experiments.items() if each.prior == key]
+            found.append(Prior(f"prior {key}", "the LR frames", *_model(prior), tuple(guided)))
+    return found
 
 
 def _trains_with(experiment: Experiment, entry: FramesPrior) -> bool:
@@ -263,8 +269,12 @@ def _trains_with(experiment: Experiment, entry: FramesPrior) -> bool:
     return (experiment.prior, frames) == (entry.prior, entry.frames)
 
 
-def _model(model: Sam | Felzenszwalb | Raft | Dis) -> tuple[str, str | None]:
+def _model(model: Sam | Felzenszwalb | Raft | Dis | OwnPrior) -> tuple[str, str | None]:
+    """Describe what computes a prior; for a classical method, also the network that it replaces."""
     match model:
+        case OwnPrior():
+            stride = f" at stride {model.stride}" if model.stride > 1 else ""
+            return described.with_settings(model.code, model.options) + stride, None
         case Sam():
             kind = "Segment Anything" if model.backend == "sam" else "Segment Anything 2"
             return (
@@ -275,14 +285,14 @@ def _model(model: Sam | Felzenszwalb | Raft | Dis) -> tuple[str, str | None]:
             return "Felzenszwalb's graph-based segmentation (scikit-image)", "Segment Anything"
         case Raft():
             return (
-                f"RAFT ({model.weights}, {model.updates} updates, "
-                f"frames upscaled {model.enlarge} times)",
+                f"RAFT ({model.weights}, {counted(model.updates, 'update')}, "
+                f"frames upscaled ×{model.enlarge})",
                 None,
             )
         case Dis():
             return (
                 f"dense inverse search (OpenCV, preset {model.preset}, "
-                f"frames upscaled {model.enlarge} times)",
+                f"frames upscaled ×{model.enlarge})",
                 "RAFT",
             )
 
@@ -293,7 +303,7 @@ def starts(params: Params) -> list[StartingNetwork]:
         StartingNetwork(
             name,
             start.network,
-            f"trained here on {start.corpus} ({_schedule(start.training)})"
+            f"trained here on {start.corpus} ({described.training(start.training)})"
             if start.training
             else _pretrained(start),
             tuple(
@@ -319,23 +329,16 @@ def _initial_networks(params: Params, start: str) -> tuple[str, ...]:
     return (join.first, join.second) if join else (start,)
 
 
-def _schedule(schedule: Schedule) -> str:
-    size = f"{schedule.clip_length} × {schedule.crop} × {schedule.crop}"
-    return (
-        f"{schedule.iterations:,} steps of {schedule.batch} crops of {size}, seed {schedule.seed}"
-    )
-
-
 def trained(params: Params) -> list[Trained]:
     """Describe how each experiment of params.yaml is trained, as rows for the report."""
     rows = []
     for name, experiment in params.experiments.items():
         profile = params.methods[experiment.method][experiment.profile]
-        method = f"{experiment.method}, {experiment.profile}" + (
-            f" ({_settings(profile.options)})" if profile.options else ""
+        method = described.with_settings(
+            f"{experiment.method}, {experiment.profile}", profile.options
         )
         training = experiment.training(profile)
-        recipe = _schedule(training) if training else "not trained"
+        recipe = described.training(training) if training else "not trained"
         start = " and ".join(_initial_networks(params, experiment.start))
         rows.append(Trained(name, method, _training_data(experiment, training), start, recipe))
     return rows
@@ -356,44 +359,26 @@ def _training_data(experiment: Experiment, training: Training | None) -> str:
     return pair if experiment.prior == NO_PRIOR else f"{pair} · guided by {experiment.prior}"
 
 
+_NO_RECIPE = "comes with the corpus"
+
+
 def recipes(params: Params) -> dict[str, str]:
-    """Describe the steps of each tested degradation, keyed by its name.
+    """Describe the steps of each tested degradation in one line, keyed by its name.
 
     A degradation without a recipe is described as coming with its corpus.
     """
-    tested = params.tests.degradations
     return {
-        name: ", then ".join(map(_step, params.recipes.get(name, []))) or "comes with the corpus"
-        for name in tested
+        name: described.one_line(params.recipes.get(name, [])) or _NO_RECIPE
+        for name in params.tests.degradations
     }
 
 
-def _step(step: Step) -> str:
-    if isinstance(step, Choice):
-        ways = (
-            f"in {option.share:.0%} {', then '.join(map(_step, option.steps)) or 'nothing'}"
-            for option in step.of
-        )
-        return f"[{'; '.join(ways)}]"
-    settings = step.model_dump(exclude={"op"}, exclude_none=True)
-    return f"{step.op} ({_settings(settings)})" if settings else step.op
-
-
-def _settings(settings: Mapping[str, object]) -> str:
-    return ", ".join(f"{key} {_value(value)}" for key, value in settings.items())
-
-
-def _value(value: object) -> str:
-    match value:
-        case float():
-            return f"{value:g}"
-        case {"low": low, "high": high, "walk": walk}:
-            return f"{low:g} to {high:g}" + (f" in steps of {walk:g}" if walk else "")
-        case dict():
-            return " ".join(f"{key} {_value(item)}" for key, item in value.items())
-        case list() | tuple():
-            return " ".join(map(_value, value))
-    return str(value)
+def outlines(params: Params) -> dict[str, tuple[described.Item, ...]]:
+    """Like `recipes`, with a list of steps in place of each line."""
+    return {
+        name: described.outline(params.recipes.get(name, [])) or (described.Item(_NO_RECIPE),)
+        for name in params.tests.degradations
+    }
 
 
 def inputs(cells: Iterable[Cell]) -> list[tuple[str, str]]:

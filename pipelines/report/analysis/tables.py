@@ -573,4 +573,5 @@ def _clip_row(name: str, scores: Sequence[ClipScores | None], metrics: Sequence[
     places = [
         Place(entries, None if entries else "not run") for entries in rank_scores(scores, metrics)
     ]
-    return Row(name, f"{' or '.join(map(str, frames))} frames", tuple(places))
+    noun = "frame" if frames == [1] else "frames"
+    return Row(name, f"{' or '.join(map(str, frames))} {noun}", tuple(places))

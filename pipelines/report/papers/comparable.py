@@ -8,6 +8,7 @@ from pipelines import weights
 from pipelines.clips.corpora import vimeo90k
 from pipelines.evaluation import protocols
 from pipelines.params.methods import published_profile
+from pipelines.report.analysis.titles import NETWORKS
 from pipelines.report.papers.citations import CONVENTIONS, TEST_SETS, Convention, test_set
 from pipelines.results import Cell
 
@@ -206,6 +207,8 @@ def other_prior(cell: Cell) -> list[str]:
     """How the prior of a network differs from that of its paper; empty without a prior."""
     if not cell.prior:
         return []
+    if cell.prior["kind"] == "own" and cell.network in NETWORKS:  # others have no paper
+        return [f"its prior is {cell.prior['model']['code']}"]
     if cell.prior["kind"] == "flow":
         backend = cell.prior["model"]["backend"]
         if cell.network == "sdatc":

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from pipelines.report.analysis import facts, footage
+from pipelines.report.analysis.recipes import Item
 from pipelines.report.render import claims, formats
 
 
@@ -105,12 +106,7 @@ def markdown(content: Mapping[str, Any]) -> str:
         parts[-1] += "\n"
     parts.append("## What was run\n")
     if content["recipes"]:
-        parts.append(
-            grid(
-                ["degradation", "steps"],
-                [[text(name), text(steps)] for name, steps in content["recipes"].items()],
-            )
-        )
+        parts.append(_degradations(content["recipes"]))
     if content["trained"]:
         rows = [
             [
@@ -139,6 +135,27 @@ def markdown(content: Mapping[str, Any]) -> str:
             )
         )
     return "\n".join(parts)
+
+
+def _degradations(outlines: Mapping[str, Sequence[Item]]) -> str:
+    """List the degradations, each with its only step or with a numbered list of its steps."""
+    lines = []
+    for name, steps in outlines.items():
+        if len(steps) == 1 and not steps[0].parts:
+            lines.append(f"- **{formats.escape(name)}**: {formats.escape(steps[0].text)}")
+            continue
+        lines.append(f"- **{formats.escape(name)}**:")
+        for number, step in enumerate(steps, 1):
+            lines += _list_item(step, f"  {number}. ")
+    return "\n".join(lines) + "\n"
+
+
+def _list_item(item: Item, marker: str) -> list[str]:
+    """The lines of an item and its parts. `marker` is the item's indentation and bullet or number."""
+    lines = [marker + formats.escape(item.text)]
+    for part in item.parts:
+        lines += _list_item(part, " " * len(marker) + "- ")
+    return lines
 
 
 def _footage(ranking: footage.Footage) -> str:

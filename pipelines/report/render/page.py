@@ -242,7 +242,7 @@ def _content(
         "priors": facts.priors(run),
         "starts": facts.starts(run),
         "trained": facts.trained(run),
-        "recipes": facts.recipes(run),
+        "recipes": facts.outlines(run),
         "inputs": facts.inputs(cells),
         "versions": versions,
         "human": facts.human,

@@ -531,5 +531,5 @@ def test_versions_are_found_without_importing_what_they_are_of() -> None:
     made = subprocess.run(
         [sys.executable, "-c", program], cwd=ROOT, check=True, capture_output=True, text=True
     )
-    assert made.stdout.strip() == "python,torch,torchvision,ray,dvc,mlflow,numpy,opencv,ffmpeg"
+    assert made.stdout.strip() == "python,vsr,torch,torchvision,ray,dvc,mlflow,numpy,opencv,ffmpeg"
     assert re.match(r"\d+\.\d+", versions()["torch"])

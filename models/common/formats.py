@@ -11,7 +11,7 @@ from pathlib import Path
 import safetensors
 import torch
 
-from models.common import inert
+from models.common import inert, record
 
 _SOURCE = "give the PyTorch checkpoint (.pth, .ckpt or .safetensors) that it was made from"
 _UNPACK = "unpack it, and give the checkpoint in it"
@@ -85,6 +85,7 @@ def read(path: Path) -> tuple[object, dict[str, str]]:
         head = file.read(512)
     if not head:
         raise ValueError(f"{path} is empty: download it again.")
+    record.check_weights(path)
     if head[7:9] == b"\0{":  # the header follows its 8-byte length
         return _safetensors(path)
     if other := _other_kind(path, head):

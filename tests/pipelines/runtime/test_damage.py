@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 import torch
 
+from pipelines import networks
 from pipelines.clips import store as stores
 from pipelines.clips.store import ClipAttributes, Store
 from pipelines.runtime.ray import store_builder
@@ -16,7 +17,7 @@ from pipelines.runtime.ray.file_cache import Cache
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import checks
 from pipelines.support.errors import VSRError
-from pipelines.training import state
+from pipelines.training import saved_network, state
 from tests.support import damage
 from tests.support.s3_faults import s3_faults
 
@@ -127,3 +128,13 @@ def test_a_node_fetches_its_damaged_copy_again(fault, tmp_path, monkeypatch):
     files = _DriverFiles(Driver("", tmp_path, ()), Cache(tmp_path / "node", 2**30))
     fault(files.local(shard))
     assert files.local(shard).read_bytes() == shard.read_bytes()
+
+
+def test_weights_that_differ_from_their_record_are_not_loaded(tmp_path):
+    saved_network.write(tmp_path / "net", networks.create("spynet"), {"name": "net"})
+    weights = tmp_path / "net" / saved_network.WEIGHTS
+    networks.load(weights)
+    damage.zero(weights)
+    with pytest.raises(VSRError, match="model.safetensors is damaged or was replaced"):
+        networks.load(weights)
+    networks.load(weights.rename(weights.with_name("edited.safetensors")))

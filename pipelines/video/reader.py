@@ -118,6 +118,12 @@ class VideoReader:
             self._stack.close()
             raise VSRError(f"{self.path} has no video stream: give a video file.")
         self.stream = videos[0]
+        if self.stream.codec_context is None:
+            self._stack.close()
+            raise VSRError(
+                f"{self.path} has a video stream for which ffmpeg has no decoder: export it from "
+                "the program that made it, as H.264, ProRes or FFV1."
+            )
         self.decoder = self.stream.codec_context
         try:
             limits.check_frame(

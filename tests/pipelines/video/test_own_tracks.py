@@ -12,6 +12,7 @@ from PIL import ExifTags, Image
 
 from pipelines import video
 from pipelines.clips import media
+from pipelines.support.errors import VSRError
 from tests.support.films import FFMPEG, picture, remade, run, same_times, told
 
 
@@ -384,3 +385,11 @@ def test_a_late_picture_at_a_low_rate_stays_in_sync(tmp_path: Path) -> None:
         tmp_path / "late.mkv")  # fmt: skip
     remade(tmp_path / "late.mkv", tmp_path / "out.mkv")
     same_times(tmp_path / "late.mkv", tmp_path / "out.mkv")
+
+
+def test_a_video_stream_without_a_decoder_is_named(tmp_path):
+    file = tmp_path / "camera.avi"
+    run("-f", "lavfi", "-i", "color=size=16x16:duration=0.1", "-c:v", "ffv1", file)
+    file.write_bytes(file.read_bytes().replace(b"FFV1", b"QQQQ"))
+    with pytest.raises(VSRError, match="camera.avi has a video stream for which ffmpeg has no dec"):
+        video.probe(file)

@@ -18,7 +18,6 @@ from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
-from urllib.error import HTTPError
 
 import ray
 from ray.exceptions import RayActorError, RayError, RayTaskError
@@ -171,7 +170,7 @@ class _DriverFiles:
     driver: Driver
     cache: Cache
     download: bool = True
-    """Whether to try the DVC remote first. Becomes False once the remote fails to answer."""
+    """Whether to try the DVC remote first. Becomes False once it refuses or does not answer."""
     entered: bool = False
 
     def local(self, path: Path) -> Path:
@@ -230,10 +229,15 @@ class _DriverFiles:
                 for chunk in dvc_remote.download(address, size) if address else ():
                     received += len(chunk)
                     yield chunk
-            except HTTPError:  # the remote lacks the file
-                pass
-            except OSError:
-                self.download = False
+            except OSError as error:
+                if not dvc_remote.is_missing(error):
+                    self.download = False
+                    line = (
+                        f"{platform.node()} cannot download from the DVC remote ({error}), so its "
+                        "files came through the driver, which is slower: `vsr doctor --cluster` "
+                        "tests the access."
+                    )
+                    self.driver.call(integrity.report, self.driver.session, line)
         yield from self.driver.read(path, size, received)
 
 

@@ -11,9 +11,11 @@ import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
+from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 
 from pipelines.runtime.ray.file_cache import CHUNK_BYTES, ahead
 
@@ -58,8 +60,13 @@ def fault(address: str) -> str | None:
     try:
         _get(address, 0, 1)
     except OSError as error:
-        return None if getattr(error, "code", None) == 404 else str(error)
+        return None if is_missing(error) else str(error)
     return None
+
+
+def is_missing(error: OSError) -> bool:
+    """Whether a download failed only because the remote lacks the file, and did not refuse it."""
+    return isinstance(error, HTTPError) and error.code == HTTPStatus.NOT_FOUND
 
 
 def _sign(objects: Any, digest: str) -> str | None:
@@ -106,6 +113,11 @@ def _remote(root: Path) -> tuple[Any, Any] | None:
 
     try:
         repo = Repo(str(root))
-        return repo, repo.cloud.get_remote_odb()
+        objects = repo.cloud.get_remote_odb()
     except DvcException:  # there is none
         return None
+    if objects.fs.protocol == "s3":
+        # In older regions, botocore signs URLs with version 2. S3 refuses those for objects that
+        # are encrypted with KMS.
+        objects.fs.fs_args.setdefault("config_kwargs", {})["signature_version"] = "s3v4"
+    return repo, objects

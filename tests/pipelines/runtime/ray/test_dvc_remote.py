@@ -20,6 +20,7 @@ from pipelines.runtime import cluster_trial
 from pipelines.runtime.ray import dvc_remote
 from pipelines.runtime.ray.driver import Driver, _DriverFiles
 from pipelines.runtime.ray.file_cache import Cache
+from tests.support.s3_faults import s3_faults
 
 pytestmark = pytest.mark.slow
 
@@ -65,11 +66,12 @@ class Near(Driver):
 
 
 def test_files_come_from_the_remote_or_else_from_the_driver(
-    s3_server: Any, s3: Any, root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    s3_server, s3, root, tmp_path, monkeypatch, caplog
 ) -> None:
     file = root / "data" / "clips.arrow"
     address = dvc_remote.signed_address(file, root)
     assert address and os.environ["AWS_SECRET_ACCESS_KEY"] not in address
+    assert "X-Amz-Algorithm=AWS4-HMAC-SHA256" in address  # S3 needs version 4 for SSE-KMS
     assert b"".join(dvc_remote.download(address, len(DATA))) == DATA
 
     def copied() -> tuple[bytes, int]:
@@ -93,11 +95,16 @@ def test_files_come_from_the_remote_or_else_from_the_driver(
     assert copied() == (DATA, 2**21)  # the answer to the third request was too short
 
     monkeypatch.setattr(dvc_remote, "_get", get)
+    with s3_faults(lambda method, path: "refused"):
+        assert copied() == (DATA, 0)
+    assert "cannot download from the DVC remote (HTTP Error 403" in caplog.text
+    caplog.clear()
     for each in s3.list_objects_v2(Bucket="bucket")["Contents"]:
         s3.delete_object(Bucket="bucket", Key=each["Key"])
     with pytest.raises(HTTPError, match="404"):
         list(dvc_remote.download(address, len(DATA)))
     assert copied() == (DATA, 0)
+    assert "cannot download" not in caplog.text
 
     s3_server.stop()
     assert copied() == (DATA, 0)

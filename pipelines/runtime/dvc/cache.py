@@ -126,6 +126,10 @@ class Cache:
         """Copy a file into the cache if it has this MD5, and return whether it has."""
         return source.is_file() and self._store(md5, partial(shutil.copyfile, source))
 
+    def add_bytes(self, content: bytes, md5: str) -> bool:
+        """Like `add`, for the content of a file."""
+        return self._store(md5, lambda draft: Path(draft).write_bytes(content))
+
     @cached_property
     def _remote(self) -> Any:
         return self._repo.cloud.get_remote_odb()

@@ -11,7 +11,8 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.runtime import shortcuts
-from pipelines.runtime.dvc import cells_file, dvc_lock, report_state, sources
+from pipelines.runtime.dvc import cells_file, dvc_lock, remote_config, report_state, sources
+from pipelines.runtime.shortcuts import dvc_verify
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
@@ -28,6 +29,7 @@ def prepare(root: Path, words: Sequence[str]) -> None:
     Errors are left to the stages `code` and `source`, which meet them again, so that commands such
     as `dvc checkout` still work with an invalid params.yaml.
     """
+    remote_config.remove_stray_verify(root)
     if not cells_file.is_used(root):
         return
     given = set(words)
@@ -86,7 +88,8 @@ def guard_transfers(root: Path, words: Sequence[str]) -> None:
     from pipelines.runtime.dvc import remote
 
     if "push" not in words:
-        remote.require_verification(root)
+        if remote_config.require_verification(root) and shortcuts.is_known("dvc"):
+            dvc_verify.install()
     elif not {"exp", "experiments"}.intersection(words):
         with suppress(VSRError):
             remote.check_push(root, words[words.index("push") + 1 :])

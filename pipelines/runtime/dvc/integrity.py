@@ -6,7 +6,9 @@ power cut or a failing disk does.
 
 from __future__ import annotations
 
+import json
 import logging
+import os
 import shutil
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -100,28 +102,53 @@ def repair(root: Path, path: Path, session: str | None = None) -> bool:
     if not (root / lockfile.LOCK).is_file():
         return False
     stored = Cache(repository(root))
-    recorded = (
-        (stored.files(output, md5) or {}).get(path)
-        for _, output, md5 in _outputs(root)
-        if path.is_relative_to(output)
-    )
-    if not (md5 := (path.is_file() and _remembered_md5(root, path)) or next(recorded, None)):
+    if not (md5 := _recorded_md5(root, stored, path)):
         return False
     if has_md5(path, md5):  # another worker was faster
         return True
     source = "DVC's cache" if stored.check(md5) else "the DVC remote"
     if not stored.fetch([md5]):
         return False
+    if not has_md5(path, md5):  # a symlink into the cache is whole again already
+        _check_out(root, stored.path(md5), path)
+    report(session, f"{path} was damaged, and is restored from {source}.")
+    return True
+
+
+def _recorded_md5(root: Path, stored: Cache, path: Path) -> str | None:
+    """The MD5 that a file of an output should have, even if the file is gone."""
+    if md5 := _known_md5(root, stored, path):
+        return md5
+    for _, output, output_md5 in _outputs(root):
+        if path.is_relative_to(output):
+            return (stored.files(output, output_md5) or {}).get(path)
+    return None
+
+
+def _known_md5(root: Path, stored: Cache, path: Path) -> str | None:
+    """The MD5 that DVC takes a file to have; None if it is missing, or was edited since."""
+    if path.is_symlink():  # under `cache.type symlink`, the target's path spells it
+        target = path.resolve()
+        md5 = target.parent.name + target.name
+        if stored.path(md5).resolve() == target:
+            return md5
+    return _remembered_md5(root, path) if path.is_file() else None
+
+
+def _check_out(root: Path, cached: Path, path: Path) -> None:
+    """Replace a file by a copy of the cache's, or by a link under `cache.type hardlink`."""
     draft = root / ".vsr" / f"{uuid4().hex}.tmp"  # DVC may be hashing the file's folder
     if not draft.parent.is_dir() or draft.parent.stat().st_dev != path.parent.stat().st_dev:
         draft = path.with_name(draft.name)
     try:
-        shutil.copyfile(stored.path(md5), draft)
+        if repository(root).cache.local.cache_types[0] == "hardlink":
+            with suppress(OSError):  # the cache is on another disk
+                os.link(cached, draft)
+        if not draft.exists():
+            shutil.copyfile(cached, draft)
         atomic.replace(draft, path)
     finally:
         draft.unlink(missing_ok=True)
-    report(session, f"{path} was damaged, and is restored from {source}.")
-    return True
 
 
 def _outputs(root: Path) -> Iterator[tuple[str, Path, str]]:
@@ -135,7 +162,8 @@ def verify(root: Path) -> tuple[int, dict[Path, str]]:
     """Check every output and every file of the cache, and repair those that have another copy.
 
     A file that was edited since DVC hashed it is left to `dvc status`. A damaged one without another
-    copy gets a new modification time, so that DVC notices it and runs its stage again.
+    copy gets a new modification time, or is deleted if it is a symlink into the cache, so that DVC
+    notices it and runs its stage again.
 
     Returns:
         The number of files checked, and the stage of each that is lost.
@@ -145,33 +173,48 @@ def verify(root: Path) -> tuple[int, dict[Path, str]]:
     """
     stored = Cache(repository(root), pull=False)
     objects = {stored.path(md5): md5 for md5 in stored.all()}
-    outputs = {
-        file: stage
-        for stage, path, _ in _outputs(root)
-        for file in ([path] if path.is_file() else files_below(path))
-    }
-    removed = {
-        objects[file]
-        for file in _with_progress("cache", objects)
-        if not stored.check(objects[file])
-    }
+    for file in _with_progress("cache", objects):
+        stored.check(objects[file])
+    stage_of_file = {}
+    for stage, output, _ in _outputs(root):
+        stage_of_file |= dict.fromkeys(_files_of(output), stage)
+    was_cached = set(objects.values())
     lost = {}
-    for file in _with_progress("outputs", outputs):
-        if not (md5 := _remembered_md5(root, file)):
+    for file in _with_progress("outputs", stage_of_file):
+        if not (md5 := _known_md5(root, stored, file)):
             continue
         if not has_md5(file, md5) and not repair(root, file):
-            lost[file.relative_to(root)] = outputs[file]
-            file.touch()
-        elif md5 in removed:
+            lost[file.relative_to(root)] = stage_of_file[file]
+            if file.exists():
+                file.touch()
+            else:
+                file.unlink()  # touching a dangling link would create an empty file in the cache
+        elif md5 in was_cached and not stored.path(md5).exists():
             stored.add(file, md5)
-    return len(objects) + len(outputs), lost
+    for _, output, md5 in _outputs(root):
+        if md5 in was_cached and not stored.path(md5).exists() and output.is_dir():
+            _restore_listing(root, stored, output, md5)
+    return len(objects) + len(stage_of_file), lost
+
+
+def _files_of(output: Path) -> list[Path]:
+    """The files of an output in the workspace, with symlinks whose target is gone."""
+    paths = sorted(output.rglob("[!.]*")) if output.is_dir() else [output]
+    return [path for path in paths if path.is_file() or (path.is_symlink() and not path.exists())]
+
+
+def _restore_listing(root: Path, stored: Cache, folder: Path, md5: str) -> None:
+    """Write the cache's list of a folder's files again. Without it, DVC would rerun the stage."""
+    names = sorted(file.relative_to(folder).as_posix() for file in files_below(folder))
+    listing = [{"md5": expected_md5(root, folder / name), "relpath": name} for name in names]
+    stored.add_bytes(json.dumps(listing).encode(), md5)
 
 
 def _with_progress(label: str, files: Iterable[Path]) -> Iterator[Path]:
     """Yield files, and show how many of their bytes are done."""
     from tqdm import tqdm
 
-    sizes = {file: file.stat().st_size for file in files}
+    sizes = {file: file.stat().st_size if file.exists() else 0 for file in files}
     with tqdm(
         desc=label, total=sum(sizes.values()), unit="B", unit_scale=True, mininterval=2
     ) as bar:

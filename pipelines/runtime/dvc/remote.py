@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pipelines.runtime import shortcuts
-from pipelines.runtime.dvc import dvc_lock, lockfile, sources
+from pipelines.runtime.dvc import dvc_lock, lockfile, remote_config, sources
 from pipelines.runtime.dvc.cache import Cache, remote_error, retry
 from pipelines.runtime.dvc.plan import Graph, kind
 from pipelines.runtime.dvc.stage_graph import REFRESHED, StageGraph
@@ -148,37 +148,6 @@ def _outputs(stage: PipelineStage) -> dict[Path, str]:
     }
 
 
-def require_verification(root: Path) -> None:
-    """Set DVC's option `verify` for each remote that does not state it.
-
-    Without it, `dvc pull` stores a download that broke off under the MD5 of the whole file. The
-    option goes beside the remote's address, so that a commit also protects the other clones.
-    """
-    from dvc.config import Config, ConfigError
-
-    with suppress(ConfigError):  # DVC reports it
-        config = Config(str(root / ".dvc"))
-        for name in _unverified_remotes(config):
-            shared = name in config.read("repo")["remote"]
-            with config.edit("repo" if shared else "local") as edited:
-                edited["remote"].setdefault(name, {})["verify"] = "true"
-            if shared:
-                log.warning(
-                    "the remote %s now has `verify = true`, so that DVC checks its downloads: "
-                    "commit .dvc/config.",
-                    name,
-                )
-
-
-def _unverified_remotes(config: Any) -> list[str]:
-    """The remotes of a DVC configuration that could state `verify`, and do not."""
-    return [
-        name
-        for name, options in config.read()["remote"].items()
-        if "verify" not in options and not options["url"].startswith("hdfs:")
-    ]
-
-
 def check_push(root: Path, words: Sequence[str]) -> None:
     """Repair or remove the damaged files of the cache that `dvc push WORDS` would upload.
 
@@ -253,13 +222,10 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
 @contextmanager
 def open_repo(root: Path) -> Iterator[Repo]:
     """Open a repository that verifies its downloads; any error in the block becomes a `VSRError`."""
-    from dvc.config import Config
     from dvc.repo import Repo
 
     try:
-        remotes = {
-            name: {"verify": True} for name in _unverified_remotes(Config(str(root / ".dvc")))
-        }
+        remotes = {name: {"verify": True} for name in remote_config.unverified(root)}
         with Repo(str(root), config={"remote": remotes}, _wait_for_lock=True) as repo:
             yield repo
     except VSRError:

@@ -32,6 +32,7 @@ from pipelines.runtime.dvc import (
     dvc_lock,
     readiness,
     remote,
+    remote_config,
     report_state,
     sources,
     unrecorded,
@@ -128,6 +129,7 @@ def repro(
             Python.
     """
     targets = list(targets)
+    remote_config.remove_stray_verify(root)
     with ExitStack() as stack:
         lock = -1
         if not dry:
@@ -175,14 +177,16 @@ def repro(
         if known and not skip_missing and not _are_ready(root, todo):
             return False
         if not known:
-            remote.require_verification(root)
+            remote_config.require_verification(root)
         if not pull and has_remote:
             print(
                 "A DVC remote is configured: "
                 "`vsr repro --pull` downloads the results that it already has."
             )
         upload = stack.enter_context(uploads.uploading(root, finished)) if push else None
-        if not os.environ.get("RAY_ADDRESS"):
+        if settings.IN_PROCESS.get():
+            jobs = jobs or 1
+        elif not os.environ.get("RAY_ADDRESS"):
             stack.enter_context(_cluster(todo))
         jobs = jobs or _room(loaded, todo)
         environment = _environment(jobs) | {settings.REFRESHED.name: str(root)}

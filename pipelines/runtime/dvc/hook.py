@@ -88,8 +88,9 @@ def guard_transfers(root: Path, words: Sequence[str]) -> None:
     from pipelines.runtime.dvc import remote
 
     if "push" not in words:
-        if remote_config.require_verification(root) and shortcuts.is_known("dvc"):
-            dvc_verify.install()
+        global_remotes = remote_config.require_verification(root)
+        if global_remotes and shortcuts.is_known("dvc"):
+            dvc_verify.install(global_remotes)
     elif not {"exp", "experiments"}.intersection(words):
         with suppress(VSRError):
             remote.check_push(root, words[words.index("push") + 1 :])

@@ -6,19 +6,20 @@ projects, and a line in the workspace's own breaks DVC once the remote is remove
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any
 
 
-def install() -> None:
-    """Let `verify` default to true for every remote, in this process."""
+def install(remotes: Collection[str]) -> None:
+    """Turn `verify` on for the remotes with these names, in this process."""
     from dvc.config import Config
 
     load = Config.load
 
     def load_with_verify(config: Config, /, *arguments: Any, **options: Any) -> None:
         load(config, *arguments, **options)
-        for remote in config.get("remote", {}).values():
-            if not remote.get("url", "").startswith("hdfs:"):  # it has no such option
-                remote.setdefault("verify", True)
+        for name, remote in config.get("remote", {}).items():
+            if name in remotes:
+                remote["verify"] = True
 
     Config.load = load_with_verify

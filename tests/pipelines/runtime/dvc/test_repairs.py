@@ -75,7 +75,7 @@ def test_a_global_remote_is_verified_without_a_line_in_any_file(tmp_path, monkey
 
     assert remote_config.require_verification(tmp_path) == ["lab"]
     assert shared.read_text() == text and "lab" not in local.read_text()
-    dvc_verify.install()
+    dvc_verify.install(["lab"])
     with Repo(str(tmp_path)) as repo:
         assert repo.cloud.get_remote_odb("lab").verify
 

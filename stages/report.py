@@ -11,7 +11,7 @@ from pipelines.report.papers import verdicts
 from pipelines.report.render import page
 from pipelines.report.viewers import preferences
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import freshness, report_state
+from pipelines.runtime.dvc import freshness, report_state, workspace_lock
 from pipelines.runtime.dvc.lineage import verify_outputs
 from pipelines.runtime.tracking import claims as tracked_claims
 from pipelines.runtime.tracking import mirror, tracked, viewers
@@ -27,8 +27,9 @@ def report(arguments: Namespace) -> None:
     read = report_state.inputs(ROOT)
     marked = freshness.load_results(ROOT)
     runs = mirror.update(stage, marked, loaded)
-    marked = page.publish(loaded, ROOT, marked)
-    verify_outputs(stage)
+    with workspace_lock.hold(ROOT, "dvc repro report", workspace_lock.REPORT):
+        marked = page.publish(loaded, ROOT, marked)
+        verify_outputs(stage)
     viewers.log(preferences.studies(ROOT, loaded, marked))
     tracked.report(ROOT / "report", marked, loaded)
     cells = results.current(marked)

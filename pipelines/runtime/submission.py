@@ -1,7 +1,8 @@
 """Collects what `vsr submit` sends to a cluster.
 
-A submission has a *key*: a hash of the commit, the uncommitted edits, the targets and the DVC
-remote. A workspace that is not a checkout also sends the installed code, which then enters the key.
+A submission has a *key*: a hash of the commit, its branch, the uncommitted edits, the targets and
+the DVC remote. A workspace that is not a checkout also sends the installed code, which then enters
+the key.
 
 The job gets a git bundle of the commit, a diff, and settings without secrets. S3 keys and passwords
 must be in the environment of the cluster, because Ray stores the arguments of a job and shows them
@@ -24,10 +25,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pipelines.runtime import job
+from pipelines.runtime import branches, job
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.dvc import sources
-from pipelines.support import checkout
+from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
 
 FORWARDED = (
@@ -92,6 +93,7 @@ class Submission:
         code: the files of the installed packages by relative path; empty for a checkout, whose
             commit contains them.
         footage: the checksums of the corpora that were ingested here.
+        branch: the git branch, whose aliases and runs the job updates in MLflow.
     """
 
     root: Path
@@ -106,6 +108,13 @@ class Submission:
     code: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     footage: tuple[str, ...] = ()
     trial: bool = False
+    branch: branches.Branch | None = None
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """All environment variables that the job gets: `variables`, and the branch."""
+        of_branch = {settings.BRANCH.name: self.branch.to_json()} if self.branch else {}
+        return {**self.variables, **of_branch}
 
     @property
     def key(self) -> str:
@@ -114,6 +123,7 @@ class Submission:
         identity = json.dumps(
             [
                 self.commit,
+                self.branch.name if self.branch else None,
                 self.edited,
                 self.targets,
                 dict(self.remote),
@@ -168,6 +178,7 @@ def submission(
         variables,
         _installed_code(root),
         tuple(file.read_text() for file in checksums),
+        branch=branches.current(root),
     )
 
 

@@ -83,7 +83,10 @@ def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[st
                     submission_id=name,
                     runtime_env={
                         "working_dir": str(package),
-                        "env_vars": {**wanted.variables, "RAY_JOB_STOP_WAIT_TIME_S": STOP_SECONDS},
+                        "env_vars": {
+                            **wanted.environment,
+                            "RAY_JOB_STOP_WAIT_TIME_S": STOP_SECONDS,
+                        },
                     },
                     metadata={
                         "commit": wanted.commit,

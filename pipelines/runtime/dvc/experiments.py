@@ -37,6 +37,11 @@ def original(root: Path) -> Path:
     return next((folder for folder in root.parents if root.is_relative_to(folder / COPIES)), root)
 
 
+def is_copy(root: Path) -> bool:
+    """Whether `root` is DVC's temporary copy of a workspace, in which a queued experiment runs."""
+    return original(root) != root
+
+
 def prepare(root: Path, environment: Mapping[str, str]) -> None:
     """Check the params of a DVC experiment, and link the files that they name into its copy.
 
@@ -56,7 +61,7 @@ def prepare(root: Path, environment: Mapping[str, str]) -> None:
     if PATCHED not in environment:
         for file in PARAMS_FILES:
             _check_not_rewritten(root, file)
-    if original(root) != root:
+    if is_copy(root):
         link_paths(root)
 
 
@@ -108,6 +113,8 @@ def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
     """Yield (dotted key, value) for each value of params.yaml that may be a relative path."""
     for name, corpus in loaded.corpora.items():
         yield f"corpora.{name}.source", corpus.source
+        if listing := getattr(corpus, "listed_in", None):
+            yield f"corpora.{name}.listed_in", listing
     for place in ("priors", "starts", "baselines", "metrics"):
         for name, entry in getattr(loaded, place).items():
             if weights := getattr(entry, "weights", None):

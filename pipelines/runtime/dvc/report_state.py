@@ -1,7 +1,8 @@
 """Makes DVC run the stage `report` for causes that cannot be among its dependencies.
 
 A result can become outdated, or current again, without a change of its bytes. The folder `votes`
-need not exist. And the stage brings MLflow up to date, whose store may be new or have lost runs.
+need not exist. And the stage brings MLflow up to date. Its store may be new or have lost runs, and
+its aliases lag behind after a change of branch, a merge or `dvc exp apply`.
 """
 
 from __future__ import annotations
@@ -11,10 +12,11 @@ import logging
 import os
 import sqlite3
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 
+from pipelines.runtime import branches
 from pipelines.support import atomic, digests
 from pipelines.support.checkout import PROJECT, VOTES
 from pipelines.support.errors import VSRError
@@ -40,7 +42,12 @@ def refresh(root: Path, pulled_too: bool = False) -> None:
         state = json.loads((root / _STATE).read_bytes())
     has_runs = _has_runs(root, state.get("runs", []))
     changed = state["inputs"] != inputs(root) if state else pulled_too or (root / VOTES).is_dir()
-    if changed or not has_runs or (root / "report" / "outdated.csv").is_file():
+    if (
+        changed
+        or _is_unreported(root, state)
+        or not has_runs
+        or (root / "report" / "outdated.csv").is_file()
+    ):
         invalidate(root)
 
 
@@ -52,7 +59,20 @@ def inputs(root: Path) -> dict[str, str]:
 
 def note(root: Path, read: dict[str, str], runs: Collection[str]) -> None:
     """Record the `inputs` that the report has read, and the ids of its results' MLflow runs."""
-    atomic.write(root / _STATE, json.dumps({"inputs": read, "runs": sorted(runs)}).encode())
+    state = {"inputs": read, "runs": sorted(runs), "reported": _subject(root)}
+    atomic.write(root / _STATE, json.dumps(state).encode())
+
+
+def _subject(root: Path) -> dict[str, str]:
+    """What MLflow's aliases depend on: the git branch, and a digest of the report's scores."""
+    scores = root / "report" / "dvc" / "scores.json"
+    digest = digests.sha256(scores) if scores.is_file() else ""
+    return {"branch": branches.current(root).name, "scores": digest}
+
+
+def _is_unreported(root: Path, state: Mapping[str, object]) -> bool:
+    """Whether MLflow was last told of another branch or other scores. Release 0.8 noted neither."""
+    return "reported" in state and state["reported"] != _subject(root)
 
 
 def _has_runs(root: Path, runs: list[str]) -> bool:

@@ -14,6 +14,7 @@ has rewritten (see `experiments.py`).
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
@@ -21,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from pipelines.runtime.shortcuts import is_known
-from pipelines.support import checkout
+from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
 
 
@@ -34,6 +35,7 @@ def install() -> None:
     from dvc.repo.experiments.queue.base import BaseStashQueue
     from dvc.utils.serialize import MODIFIERS
 
+    _remember_branch()
     pack, unpack = BaseStashQueue._pack_args, BaseExecutor._repro_args
 
     def pack_args(queue: Any, *arguments: Any, run_env: dict[str, str], **options: Any) -> None:
@@ -68,6 +70,14 @@ def install() -> None:
     MODIFIERS[".yaml"] = _modify
     BaseStashQueue._pack_args = pack_args
     BaseExecutor._repro_args = staticmethod(repro_args)
+
+
+def _remember_branch() -> None:
+    """Pass the git branch to the stages, because DVC detaches HEAD while an experiment runs."""
+    from pipelines.runtime import branches
+
+    if root := checkout.workspace_here():
+        os.environ[settings.BRANCH.name] = branches.current(root).to_json()
 
 
 @contextmanager

@@ -3,12 +3,20 @@
 A run is found by its run key, so repeated or resumed work continues the same run and logs nothing
 twice. Without `MLFLOW_TRACKING_URI`, runs are stored in `mlflow.db` beside params.yaml and their
 artifacts in `mlruns`. No result depends on MLflow: the pipeline only writes to it.
+
+Read `runs.py` first. The other files, by what they do:
+
+- the store: `connection`, `encoding`, `ahead`
+- one kind of run each: `stage_runs`, `priors`, `claims`, `viewers`, `report_run`
+- models: `models`, `model_files`, `model_download`, `registry`
+- keeping projects and git branches apart: `projects`, `membership`, `aliases`
+- what the stage `report` brings up to date: `mirror`, `views`, `curves`
 """
 
 from pipelines.runtime.tracking.connection import preflight, uri
 from pipelines.runtime.tracking.models import register_model, set_alias
 from pipelines.runtime.tracking.names import device_tags, run_name
-from pipelines.runtime.tracking.runs import RUN_KEY, Run, find_runs
+from pipelines.runtime.tracking.runs import RUN_KEY, Run, find_runs, supersede
 from pipelines.runtime.tracking.views import save_view, view_addresses
 
 __all__ = [
@@ -21,6 +29,7 @@ __all__ = [
     "run_name",
     "save_view",
     "set_alias",
+    "supersede",
     "uri",
     "view_addresses",
 ]

@@ -20,7 +20,8 @@ def log(found: Iterable[claims.Finding], outdated: Collection[str] = ()) -> None
     """Log each finding that has a result, and save a view of the current ones.
 
     Logging the same finding again changes nothing. The runs of earlier results stay, with the tag
-    `vsr.current` set to false. So do those of the claims that name `outdated` results.
+    `vsr.current` set to false unless another git branch uses them. So do those of the claims that
+    name `outdated` results.
 
     Raises:
         VSRError: MLflow does not answer, or rejects a run.
@@ -48,10 +49,14 @@ def log(found: Iterable[claims.Finding], outdated: Collection[str] = ()) -> None
     if not current and not outdated:
         return
     where = "tags.`vsr.current` = 'true'"
+    replaced = {}
     for run, tags in tracking.find_runs(CLAIMS, where).items():
         key = tags["vsr.claim"]
-        if current.get(key, None if key.partition("@")[0] in outdated else run) != run:
-            run.tag({"vsr.current": "false"})
+        has_newer_run = key in current and current[key] != run
+        is_outdated = key not in current and key.partition("@")[0] in outdated
+        if has_newer_run or is_outdated:
+            replaced[run] = tags
+    tracking.supersede(replaced)
     tracking.save_view(
         CLAIMS,
         VIEW,

@@ -5,8 +5,9 @@ from __future__ import annotations
 import logging
 import os
 import re
+import shutil
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from http.client import responses
 from pathlib import Path
@@ -47,6 +48,8 @@ _EXPERIMENT_TAGS = {"mlflow.experimentKind": "custom_model_development"}
 
 _HTTP_STATUS = re.compile(r"error code (\d{3}) |too many (\d{3}) error|^(\d{3}) \w+ Error")
 """Finds the status in the messages of MLflow, urllib3 and requests; their exceptions lack it."""
+
+_DISK_FULL = re.compile("database or disk is full|No space left on device|Disk quota exceeded")
 
 _LOGIN = "set MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN"
 _HTTP_ADVICE = {
@@ -127,6 +130,7 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
 
     for noisy in ("alembic", "mlflow.store.db.utils"):
         logging.getLogger(noisy).setLevel(logging.WARNING)
+    logging.getLogger("mlflow.store.db.utils").addFilter(_has_no_traceback)
     if path and create and not path.exists():
         _create_database(path)
     client = MlflowClient(tracking_uri=store, registry_uri=store)
@@ -135,35 +139,55 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
     return client
 
 
-def experiment_id(client: MlflowClient, store: str, name: str) -> str:
-    """Return the id of an MLflow experiment, creating it if missing. Call this inside `exclusive`.
+def _has_no_traceback(record: logging.LogRecord) -> bool:
+    """Filter out the database errors that MLflow logs and then raises; we report those ourselves."""
+    return not record.exc_info
 
-    Raises:
-        VSRError: the experiment is deleted.
+
+def experiment_id(
+    client: MlflowClient, store: str, name: str, tags: Mapping[str, str] | None = None
+) -> str:
+    """Return the id of an MLflow experiment, creating it if it is missing or deleted.
+
+    Call this inside `exclusive`.
+
+    Args:
+        name: the experiment's name in the store, see `projects.scoped`.
+        tags: those of a new experiment; by default the current workspace's `projects.creation_tags`.
     """
     from mlflow.exceptions import MlflowException
 
-    name = projects.scoped(client, name)
     experiment = client.get_experiment_by_name(name)
-    if experiment is None:
-        path = sqlite_file(store)
-        location = _artifacts(path, name) if path else None  # a server chooses the location itself
-        try:
-            return client.create_experiment(
-                name,
-                artifact_location=location,
-                tags=_EXPERIMENT_TAGS | {projects.TAG: projects.name()},
-            )
-        except MlflowException:  # another client of the server may have created it meanwhile
-            experiment = client.get_experiment_by_name(name)
-            if experiment is None:
-                raise
-    if experiment.lifecycle_stage == "deleted":
-        raise VSRError(
-            f"the MLflow experiment {name!r} is deleted: "
-            f"restore it with `mlflow experiments restore -x {experiment.experiment_id}`."
-        )
-    return str(experiment.experiment_id)
+    if experiment is not None and experiment.lifecycle_stage != "deleted":
+        return str(experiment.experiment_id)
+    path = sqlite_file(store)
+    location = _artifacts(path, name) if path else None  # a server chooses the location itself
+    all_tags = {**_EXPERIMENT_TAGS, **(tags or projects.creation_tags(name))}
+    try:
+        if experiment is not None:
+            _free_name(client, experiment.experiment_id, name)
+        return client.create_experiment(name, artifact_location=location, tags=all_tags)
+    except MlflowException:  # another client of the server may have created it meanwhile
+        experiment = client.get_experiment_by_name(name)
+        if experiment is None or experiment.lifecycle_stage == "deleted":
+            raise
+        return str(experiment.experiment_id)
+
+
+def _free_name(client: MlflowClient, deleted_id: str, name: str) -> None:
+    """Rename a deleted experiment, because MLflow reserves its name until `mlflow gc` runs."""
+    new_name = f"{name} (deleted, {deleted_id})"
+    client.restore_experiment(deleted_id)  # only an active experiment can be renamed
+    try:
+        client.rename_experiment(deleted_id, new_name)
+    finally:
+        client.delete_experiment(deleted_id)
+    log.warning(
+        "MLflow's experiment %s was deleted, so a new one takes its name. The old one stays among "
+        "the deleted experiments, as %r.",
+        name,
+        new_name,
+    )
 
 
 @contextmanager
@@ -192,6 +216,11 @@ def translate_errors(store: str) -> Iterator[None]:
         yield
     except (MlflowException, RequestException, SQLAlchemyError, sqlite3.Error, OSError) as error:
         reason = redact(" ".join(str(error).split()))
+        if _is_disk_full(store, reason):
+            raise VSRError(
+                f"the disk of MLflow's store {redact(store)} is full: free some space, then run "
+                "the command again; finished work is kept."
+            ) from error
         if status := _HTTP_STATUS.search(reason):
             raise _http_error(store, int(status[status.lastindex or 0])) from error
         unreachable = "Max retries exceeded" in reason or isinstance(error, RequestException)
@@ -202,6 +231,20 @@ def translate_errors(store: str) -> Iterator[None]:
                 "then run the command again; finished work is kept."
             ) from error
         raise VSRError(f"MLflow at {redact(store)} reports an error: {reason[:300]}") from error
+
+
+def _is_disk_full(store: str, reason: str) -> bool:
+    """Whether an error with the message `reason` comes from a full disk."""
+    path = sqlite_file(store)
+    if path and "disk I/O error" in reason:  # what SQLite says if it cannot begin its journal
+        return shutil.disk_usage(path.parent).free < 2**20
+    return bool(_DISK_FULL.search(reason))
+
+
+def is_refusal(error: VSRError) -> bool:
+    """Whether an error from `translate_errors` may mean that a run or experiment is deleted."""
+    code = getattr(error.__cause__, "error_code", None)
+    return code in ("INVALID_PARAMETER_VALUE", "RESOURCE_DOES_NOT_EXIST")
 
 
 def _http_error(store: str, status: int) -> VSRError:

@@ -10,13 +10,13 @@ from functools import partial
 from pipelines import results
 from pipelines.params import Params
 from pipelines.results import Cell
-from pipelines.runtime import tracking
+from pipelines.runtime import branches, tracking
 from pipelines.runtime.dvc import experiments, lineage, lockfile
 from pipelines.runtime.dvc.history import History
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.tracking import curves, projects, stage_runs
+from pipelines.runtime.tracking import curves, membership, projects, stage_runs
 from pipelines.runtime.tracking.connection import connect, translate_errors
-from pipelines.runtime.tracking.stage_runs import EVALUATIONS, MEASUREMENTS, METHODS, SUPERSEDED
+from pipelines.runtime.tracking.stage_runs import EVALUATIONS, MEASUREMENTS, METHODS
 from pipelines.support.checkout import PROJECT
 from pipelines.training import saved_network
 from pipelines.workspace import costs
@@ -35,9 +35,10 @@ _STAGES = {
 
 
 def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list[str]:
-    """Log the current results that MLflow lacks, and tag the runs of all others as superseded.
+    """Log the current results that MLflow lacks, and take all other runs out of this git branch.
 
-    Only runs that this workspace's history knows are tagged, so those of colleagues stay.
+    A run that no branch uses any more is superseded. Only runs that this workspace's history knows
+    are taken out, so those of a colleague on the same branch stay.
 
     Args:
         report: the running stage `report`.
@@ -51,12 +52,9 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
     """
     _announce_project()
     history = History(report.root, pull=False)
+    branch = branches.current(report.root)
     # A queued experiment replaces no result.
-    shown = (
-        {cell.method for cell in cells}
-        if experiments.original(report.root) == report.root
-        else set()
-    )
+    shown = set() if experiments.is_copy(report.root) else {cell.method for cell in cells}
     ids = []
     for experiment, loggers in _loggers(report, results.current(cells), loaded).items():
         found = {
@@ -73,17 +71,13 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
                 experiment.partition("/")[2],
             )
         for run, tags in tracking.find_runs(experiment).items():
-            superseded = tags.get(SUPERSEDED) == "true"
             if tags.get(tracking.RUN_KEY) in loggers:
                 ids.append(run.id)
-                if superseded:
-                    run.tag({SUPERSEDED: "false"})
-            elif (
-                not superseded
-                and tags.get("vsr.name") in shown
-                and _is_known(history, experiment, tags)
-            ):
-                run.tag({SUPERSEDED: "true", "vsr.suite": "none"})
+                run.tag(membership.join(tags, branch))
+            elif tags.get("vsr.name") in shown:
+                changes = membership.leave(tags, branch)
+                if changes and _is_known(history, experiment, tags):
+                    run.tag(changes)
     return ids
 
 

@@ -19,7 +19,7 @@ from pipelines.runtime.tracking.connection import (
     unless_too_large,
 )
 from pipelines.runtime.tracking.encoding import redact
-from pipelines.runtime.tracking.runs import Run, log_texts
+from pipelines.runtime.tracking.runs import Run, log_texts, surviving_deletion
 from pipelines.support import digests
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
@@ -33,6 +33,7 @@ log = logging.getLogger(__name__)
 MAX_BYTES = 500_000_000
 """Larger weights are not uploaded: their model only refers to the file that DVC stores."""
 
+_NAME = "vsr.model.name"
 ID = "vsr.model.id"
 PATH = "vsr.model.path"
 SHA256 = "vsr.model.sha256"
@@ -59,6 +60,12 @@ def register_model(
     Raises:
         VSRError: MLflow does not answer or reports an error.
     """
+    run.replace_if_deleted()
+    _register(run, name, path, sha256, registered)
+
+
+@surviving_deletion
+def _register(run: Run, name: str, path: str, sha256: str, registered: str | None) -> None:
     from mlflow.entities import LoggedModelStatus
 
     tags = {PATH: redact(path), SHA256: sha256}
@@ -81,7 +88,7 @@ def register_model(
             registered = projects.scoped(client, registered)
             _create_registered_model(client, registered)
             source = f"models:/{model_id}"
-            version_tags = {**tags, "vsr.model.name": name}
+            version_tags = {**tags, _NAME: name}
             with as_default_store(run.uri):
                 client.create_model_version(
                     registered,
@@ -146,6 +153,7 @@ def _upload(client: MlflowClient, run: Run, model_id: str) -> None:
             client.delete_logged_model_tag(model_id, EXTERNAL)
 
 
+@surviving_deletion
 def link_evaluation(run: Run, model_id: str, dataset: str) -> None:
     """Make a model an input of an evaluation, and give it that run's scores, for the Models page.
 
@@ -204,6 +212,8 @@ def _logged_model(client: MlflowClient, model_id: str) -> entities.LoggedModel |
 def set_alias(registered: str, alias: str, run: Run) -> bool:
     """Point an alias of a registered model at the newest version that `run` has logged.
 
+    A move is printed.
+
     Returns:
         Whether there is such a version; otherwise the alias stays as it is.
 
@@ -214,14 +224,21 @@ def set_alias(registered: str, alias: str, run: Run) -> bool:
         client = connect(run.uri)
         registered = projects.scoped(client, registered)
         versions = client.search_model_versions(f"name = '{registered}' and run_id = '{run.id}'")
-        newest = max((int(version.version) for version in versions), default=None)
-        if newest is not None:
-            client.set_registered_model_alias(registered, alias, str(newest))
-    return newest is not None
+        if not versions:
+            return False
+        newest = max(versions, key=lambda version: int(version.version))
+        before = client.get_registered_model(registered).aliases.get(alias)
+        if str(before) == str(newest.version):
+            return True
+        client.set_registered_model_alias(registered, alias, str(newest.version))
+        change = "is set" if before is None else f"moves from {_title(client, registered, before)}"
+        title = _title(client, registered, newest.version)
+    log.info("MLflow: models:/%s@%s %s to %s.", registered, alias, change, title)
+    return True
 
 
-def delete_alias(store: str, registered: str, alias: str) -> None:
-    """Remove an alias of a registered model, if both exist.
+def delete_alias(store: str, registered: str, alias: str, reason: str) -> None:
+    """Remove an alias of a registered model if both exist, and print that with the reason.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
@@ -229,8 +246,18 @@ def delete_alias(store: str, registered: str, alias: str) -> None:
     with translate_errors(store):
         client = connect(store)
         registered = projects.scoped(client, registered)
-        if client.search_registered_models(f"name = '{registered}'"):
-            client.delete_registered_model_alias(registered, alias)
+        model = projects.registered_model(client, registered)
+        if model is None or alias not in model.aliases:
+            return
+        title = _title(client, registered, model.aliases[alias])
+        client.delete_registered_model_alias(registered, alias)
+    log.info("MLflow: models:/%s@%s is removed from %s: %s.", registered, alias, title, reason)
+
+
+def _title(client: MlflowClient, registered: str, version: str | int) -> str:
+    """Describe a version of a registered model for a message, like `version 3 (basicvsr_bi)`."""
+    name = client.get_model_version(registered, str(version)).tags.get(_NAME)
+    return f"version {version} ({name})" if name else f"version {version}"
 
 
 @contextmanager
@@ -249,7 +276,7 @@ def _create_registered_model(client: MlflowClient, name: str) -> None:
     from mlflow.exceptions import MlflowException
 
     try:
-        client.create_registered_model(name)
+        client.create_registered_model(name, tags=projects.creation_tags(name))
     except MlflowException as error:
         if error.error_code != "RESOURCE_ALREADY_EXISTS":
             raise

@@ -2,6 +2,9 @@
 
 The first project of a store has the model `vsr` and the experiments `vsr/…`. A later one has its
 own name instead of `vsr`. A workspace without a name, such as one of release 0.7, always has `vsr`.
+
+Every experiment and registered model records in its tags which project created it, and under which
+prefix. Tags survive when an experiment is renamed or deleted, so a project keeps its prefix.
 """
 
 from __future__ import annotations
@@ -15,12 +18,17 @@ from pipelines.runtime.dvc import experiments
 from pipelines.support.checkout import PROJECT
 from pipelines.support.errors import VSRError
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient
+    from mlflow.entities import Experiment
+    from mlflow.entities.model_registry import RegisteredModel
 
 DEFAULT = "vsr"
 TAG = "vsr.project"
-"""The tag of an experiment that names the project which created it."""
+"""The tag of an experiment or registered model that names the project which created it."""
+
+_PREFIX_TAG = "vsr.prefix"
+"""The tag with the first part of the name that it was created under."""
 
 
 def name() -> str:
@@ -38,19 +46,70 @@ def name() -> str:
     return text
 
 
-def owner(client: MlflowClient) -> str | None:
-    """The project that has the default names in a store; None if they are free."""
-    first = client.search_experiments(
-        max_results=1, filter_string=f"name LIKE '{DEFAULT}/%'", order_by=["creation_time"]
-    )
-    return first[0].tags.get(TAG, DEFAULT) if first else None
+def creation_tags(scoped_name: str) -> dict[str, str]:
+    """The tags for a new experiment or registered model, given its name from `scoped`."""
+    return {TAG: name(), _PREFIX_TAG: scoped_name.partition("/")[0]}
 
 
 def scoped(client: MlflowClient, default: str) -> str:
     """This project's name for the model `vsr` or an experiment `vsr/…`. Other names stay."""
     if default.partition("/")[0] != DEFAULT or not os.environ.get("MLFLOW_TRACKING_URI"):
         return default
-    own = name()
-    if own == DEFAULT or owner(client) in (None, own):
-        return default
-    return own + default.removeprefix(DEFAULT)
+    return _prefix(client, name()) + default.removeprefix(DEFAULT)
+
+
+def _prefix(client: MlflowClient, project: str) -> str:
+    """The prefix that a project already uses in a store; for a new one, `vsr` if that is free."""
+    if project == DEFAULT:
+        return DEFAULT
+    own_experiments = _experiments(client, f"tags.`{TAG}` = '{project}'")
+    if any(_prefix_of(experiment) == project for experiment in own_experiments):
+        return project
+    if owner(client) not in (None, project):
+        return project
+    # Its experiments may be gone for good while its model remains.
+    model = registered_model(client, project)
+    return project if model and model.tags.get(TAG, project) == project else DEFAULT
+
+
+def owner(client: MlflowClient) -> str | None:
+    """The project that has the default names in a store; None if they are free."""
+    model = registered_model(client, DEFAULT)
+    if model and model.tags.get(TAG, DEFAULT) != DEFAULT:
+        return str(model.tags[TAG])
+    tagged = _experiments(client, f"tags.`{TAG}` LIKE '%'")
+    users = [each.tags[TAG] for each in tagged if _prefix_of(each) == DEFAULT]
+    for project in users:
+        if project != DEFAULT:  # workspaces without a name only share the owner's names
+            return str(project)
+    if users or _experiments(client, f"name LIKE '{DEFAULT}/%'"):
+        return DEFAULT
+    if model and tagged and TAG not in model.tags and _PREFIX_TAG not in tagged[0].tags:
+        # Release 0.8 wrote neither tag. The oldest experiment, since renamed, is the first project's.
+        oldest = tagged[0]
+        return DEFAULT if _prefix_of(oldest) == oldest.tags[TAG] else str(oldest.tags[TAG])
+    return DEFAULT if model else None
+
+
+def registered_model(client: MlflowClient, model: str) -> RegisteredModel | None:
+    """Return the registered model of this name, or None if the store has none."""
+    from mlflow.exceptions import MlflowException
+
+    try:
+        return client.get_registered_model(model)
+    except MlflowException as error:
+        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
+            raise
+        return None
+
+
+def _experiments(client: MlflowClient, where: str) -> list[Experiment]:
+    """The experiments that match a filter, deleted ones too, with the oldest first."""
+    from mlflow.entities import ViewType
+
+    return client.search_experiments(ViewType.ALL, filter_string=where, order_by=["creation_time"])
+
+
+def _prefix_of(experiment: Experiment) -> str:
+    """The prefix that an experiment was created under. Those of release 0.8 lack the tag."""
+    return str(experiment.tags.get(_PREFIX_TAG, experiment.name.partition("/")[0]))

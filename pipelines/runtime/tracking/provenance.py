@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 from collections.abc import Sequence
 from importlib import metadata
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
+from pipelines.runtime.branches import git
 from pipelines.runtime.dvc import experiments
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
@@ -29,21 +29,18 @@ def provenance_tags() -> dict[str, str]:
     if experiment := os.environ.get(experiments.NAME):
         tags["dvc.experiment"] = experiment
     root = params.find().parent
-    commit = _git(root, "rev-parse", "HEAD")
+    commit = git(root, "rev-parse", "HEAD")
     if commit:
-        tags |= {
-            "mlflow.source.git.commit": commit,
-            "git.dirty": str(
-                bool(_git(root, "status", "--porcelain", "--untracked-files=no"))
-            ).lower(),
-        }
+        edits = git(root, "status", "--porcelain", "--untracked-files=no")
+        tags["mlflow.source.git.commit"] = commit
+        tags["git.dirty"] = "true" if edits else "false"
     return tags
 
 
-def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]:
+def dataset_inputs(inputs: Sequence[tuple[str, str, str]], root: Path) -> list[DatasetInput]:
     """Convert (name, digest, context) triples to MLflow dataset inputs.
 
-    A name is a path in the workspace, which becomes the source of the dataset.
+    A name is a path in the workspace `root`, which becomes the source of the dataset.
 
     The contexts of one dataset are joined, because a run cannot have the same dataset twice.
 
@@ -60,7 +57,6 @@ def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]
                 f"MLflow accepts {_MAX_DIGEST}."
             )
         contexts.setdefault((name, digest), []).append(context)
-    root = experiments.original(params.find().parent)
     return [
         DatasetInput(
             Dataset(
@@ -78,14 +74,3 @@ def _version(package: str) -> str | None:
         return metadata.version(package)
     except metadata.PackageNotFoundError:
         return None
-
-
-def _git(root: Path, *arguments: str) -> str | None:
-    """The output of a git command, None if git, the repository or the commit is missing."""
-    try:
-        process = subprocess.run(
-            ["git", "-C", str(root), *arguments], capture_output=True, text=True, timeout=30
-        )
-    except (OSError, subprocess.TimeoutExpired):
-        return None
-    return process.stdout.strip() if process.returncode == 0 else None

@@ -9,13 +9,11 @@ from pathlib import Path
 from pipelines import metrics
 from pipelines.params import Params, Suite, workspace
 from pipelines.results import Cell, current
-from pipelines.runtime import tracking
+from pipelines.runtime import branches, tracking
 from pipelines.runtime.dvc import experiments
 from pipelines.runtime.tracking import models
-from pipelines.runtime.tracking.stage_runs import (
-    METHODS,
-    training,
-)
+from pipelines.runtime.tracking.aliases import SuiteAlias
+from pipelines.runtime.tracking.stage_runs import METHODS, training
 from pipelines.training import saved_network
 
 log = logging.getLogger(__name__)
@@ -23,7 +21,7 @@ log = logging.getLogger(__name__)
 MODEL = "vsr"
 """The name of the registered model.
 
-Each trained network is a version of it. So is a suite's best method, with the alias `best-<suite>`.
+Each trained network is a version of it. So is a suite's best method, which gets a `SuiteAlias`.
 """
 
 
@@ -39,16 +37,12 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
     outdated = {cell.method for cell in cells if cell.outdated}
     cells = current(cells)
     networks = {cell.method: str(cell.run_key) for cell in cells}
-    leaders: dict[str, str] = {}
     # The networks of DVC's temporary copy are not at the path that an alias would point to.
-    if experiments.original(workspace()) == workspace():
-        leaders = {
-            key: name for key, suite in params.suites.items() if (name := best(suite, cells))
-        }
-        _register_missing(networks, set(leaders.values()), params)
-        for key, suite in params.suites.items():
-            if key not in leaders and outdated.intersection(suite.methods):
-                models.delete_alias(tracking.uri(), MODEL, f"best-{key}")
+    moves_aliases = not experiments.is_copy(workspace())
+    leaders = {key: best(suite, cells) for key, suite in params.suites.items()}
+    if moves_aliases:
+        _register_missing(networks, set(filter(None, leaders.values())), params)
+
     trainings: dict[str, tracking.Run] = {}
     model_ids: dict[str, str] = {}
     for run, tags in tracking.find_runs(METHODS).items():
@@ -56,13 +50,27 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
             trainings[network] = run
             if models.ID in tags and models.upload(run, tags[models.ID]):
                 model_ids[network] = tags[models.ID]
+    if not moves_aliases:
+        return model_ids
+
+    branch = branches.current()
     for key, leader in leaders.items():
-        alias = f"best-{key}"
-        its_run = trainings.get(networks[leader])
-        if not (its_run and tracking.set_alias(MODEL, alias, its_run)):
-            models.delete_alias(tracking.uri(), MODEL, alias)  # it would name a worse network
-            log.warning(f"MLflow has no model of {leader}, the best of {key}, so no alias {alias}.")
+        alias = SuiteAlias.find(MODEL, key, branch)
+        if leader is not None:
+            _mark_leader(alias, leader, trainings.get(networks[leader]))
+        elif outdated.intersection(params.suites[key].methods):
+            alias.remove(f"the results of {key} are outdated")
     return model_ids
+
+
+def _mark_leader(alias: SuiteAlias, leader: str, run: tracking.Run | None) -> None:
+    """Point an alias at the model of a suite's best method. Without a model, remove the alias."""
+    if run is not None and alias.point_at(run):
+        return
+    alias.remove(f"{leader} is better")
+    log.warning(
+        f"MLflow has no model of {leader}, the best of {alias.suite}, so no alias {alias.name}."
+    )
 
 
 def _register_missing(networks: Mapping[str, str], leaders: set[str], params: Params) -> None:
@@ -107,18 +115,16 @@ def best(suite: Suite, cells: list[Cell]) -> str | None:
     metric = metrics.get(suite.metrics[0])
     means: dict[str, float] = {}
     for method in suite.methods:
-        values = {
-            (cell.corpus, cell.degradation): cell.protocols[cell.lead_protocol].metrics.get(
-                metric.name
-            )
-            for cell in cells
-            if cell.method == method and cell.applicable and cell.lead_protocol
-        }
-        of_pairs = [value for pair in sorted(pairs) if (value := values.get(pair)) is not None]
-        if pairs and len(of_pairs) == len(pairs):
-            means[method] = sum(of_pairs) / len(of_pairs)
+        values = {}
+        for cell in cells:
+            pair = cell.corpus, cell.degradation
+            if cell.method == method and pair in pairs and cell.applicable and cell.lead_protocol:
+                value = cell.protocols[cell.lead_protocol].metrics.get(metric.name)
+                if value is not None:
+                    values[pair] = value
+        if pairs and values.keys() == pairs:
+            means[method] = sum(values[pair] for pair in sorted(pairs)) / len(pairs)
     if not means:
         return None
-    return max(
-        means, key=lambda method: means[method] if metric.higher_is_better else -means[method]
-    )
+    choose = max if metric.higher_is_better else min
+    return choose(means, key=means.__getitem__)

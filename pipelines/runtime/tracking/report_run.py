@@ -9,12 +9,13 @@ from pathlib import Path
 
 from pipelines.params import Params, Suite
 from pipelines.results import Cell, current
-from pipelines.runtime import tracking
-from pipelines.runtime.tracking import models, registry
+from pipelines.runtime import branches, tracking
+from pipelines.runtime.branches import Branch
+from pipelines.runtime.tracking import membership, models, registry
+from pipelines.runtime.tracking.aliases import SuiteAlias
 from pipelines.runtime.tracking.stage_runs import (
     EVALUATIONS,
     METHODS,
-    SUPERSEDED,
     cost_metrics,
     metric_name,
     suite_tag,
@@ -55,13 +56,16 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
         run.artifact(path)
     model_ids = registry.update(cells, params)
     cells = current(cells)
+    branch = branches.current()
     for trained, tags in _runs_of(cells, METHODS, tracking.RUN_KEY):
-        if (suites := suite_tag(params, tags["vsr.name"])) != tags.get("vsr.suite"):
-            trained.tag({"vsr.suite": suites})
-    _update_evaluations(cells, params, model_ids, _verdicts(run, cells, params))
+        trained.tag(membership.join(tags, branch, suite_tag(params, tags["vsr.name"])))
+    _update_evaluations(cells, params, branch, model_ids, _verdicts(run, cells, params))
     for key, suite in params.suites.items():
-        _view(key, suite, cells, params)
+        _view(key, suite, cells, params, branch)
     run.finish("FINISHED")
+    earlier_reports = tracking.find_runs(REPORTS)
+    earlier_reports.pop(run, None)
+    tracking.supersede(earlier_reports)
 
 
 def _runs_of(
@@ -79,6 +83,7 @@ def _runs_of(
 def _update_evaluations(
     cells: list[Cell],
     params: Params,
+    branch: Branch,
     model_ids: Mapping[str, str],
     verdicts: Mapping[tuple[str, str, str], dict[str, str]],
 ) -> None:
@@ -89,14 +94,14 @@ def _update_evaluations(
         if cell.timing
     }
     for run, tags in _runs_of(cells, EVALUATIONS, "vsr.network"):
-        if tags.get(SUPERSEDED) == "true":
+        if not membership.is_member(tags, branch):
             continue
         key = tags["vsr.network"], tags["vsr.corpus"], tags["vsr.degradation"]
         network, corpus, degradation = key
         if network in model_ids and tags.get(models.ID) != model_ids[network]:
             models.link_evaluation(run, model_ids[network], f"data/lr/{corpus}/{degradation}")
-        wanted = {"vsr.suite": suite_tag(params, tags["vsr.name"], corpus, degradation)}
-        wanted |= verdicts.get(key, {})
+        suites = suite_tag(params, tags["vsr.name"], corpus, degradation)
+        wanted = membership.join(tags, branch, suites) | verdicts.get(key, {})
         if cost := costs.get(key):  # for charts of quality against cost
             wanted["vsr.measured"] = hashlib.sha256(json.dumps(cost).encode()).hexdigest()[:16]
             if tags.get("vsr.measured") != wanted["vsr.measured"]:
@@ -134,21 +139,25 @@ def _verdicts(
     return tags
 
 
-def of_suite(key: str) -> str:
-    """The MLflow search filter that selects the runs of the suite `key`, for `find_runs`."""
-    return f"tags.`vsr.suite` LIKE '%|{key}|%'"
+def of_suite(key: str, branch: Branch | None = None) -> str:
+    """The MLflow search filter for the runs of the suite `key`, on one git branch or on any."""
+    tag = membership.tag_of(branch.name) if branch else membership.SUITE
+    return f"tags.`{tag}` LIKE '%|{key}|%'"
 
 
-def _view(key: str, suite: Suite, cells: list[Cell], params: Params) -> None:
-    """Save an MLflow view of a suite's evaluations, with its metrics and one clip per corpus."""
+def _view(key: str, suite: Suite, cells: list[Cell], params: Params, branch: Branch) -> None:
+    """Save an MLflow view of a suite's evaluations, with its metrics and one clip per corpus.
+
+    The view is named like the suite, and ends in the branch's name if the suite's alias does.
+    """
     leads = dict.fromkeys(params.tests.corpora[corpus].protocols[0] for corpus in suite.corpora)
     shown = dict.fromkeys(metric_name(lead, name) for name in suite.metrics for lead in leads)
     samples = {cell.corpus: list(cell.samples().values()) for cell in cells if cell.applicable}
     tracking.save_view(
         EVALUATIONS,
-        key,
+        key + SuiteAlias.find(registry.MODEL, key, branch).suffix,
         title=suite.title,
-        where=of_suite(key),
+        where=of_suite(key, branch),
         params=["corpus", "degradation"],
         metrics=list(shown),
         against="cost/parameters",

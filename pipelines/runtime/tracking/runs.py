@@ -1,22 +1,30 @@
-"""Finds or creates MLflow runs by their run key, and logs metrics, images and files to them."""
+"""Finds or creates MLflow runs by their run key, and logs metrics, images and files to them.
+
+Somebody may delete a run while a stage still logs to it. The stage then continues in a new run.
+"""
 
 from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Concatenate, Literal, ParamSpec
 
 import numpy as np
 
-from pipelines.runtime.tracking import projects
+from pipelines import params as workspace_params
+from pipelines.runtime import branches
+from pipelines.runtime.dvc import experiments
+from pipelines.runtime.tracking import membership, projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
     experiment_id,
+    is_refusal,
     preflight,
     translate_errors,
     unless_too_large,
@@ -27,7 +35,7 @@ from pipelines.runtime.tracking.provenance import dataset_inputs, provenance_tag
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
-    from mlflow import MlflowClient
+    from mlflow import MlflowClient, entities
 
 log = logging.getLogger(__name__)
 
@@ -35,12 +43,82 @@ RUN_KEY = "vsr.run_key"
 Status = Literal["FINISHED", "FAILED", "KILLED"]
 
 
+_Arguments = ParamSpec("_Arguments")
+
+_MODEL_TAGS = "vsr.model."
+"""The prefix of the tags that say which model a run has logged."""
+
+
 @dataclass(frozen=True)
+class _Definition:
+    """All that is needed to find or create a run, also on a worker that has no workspace."""
+
+    experiment: str
+    experiment_tags: dict[str, str]
+    name: str
+    params: dict[str, str]
+    tags: dict[str, str]
+    inputs: Sequence[tuple[str, str, str]]
+    root: Path
+    branch: branches.Branch
+
+    def open(self, client: MlflowClient, store: str) -> tuple[str, bool]:
+        """Reopen or create the run, inside `exclusive`. Returns its id, and whether it is new."""
+        experiment = experiment_id(client, store, self.experiment, self.experiment_tags)
+        matches = client.search_runs(
+            [experiment],
+            f"tags.`{RUN_KEY}` = '{self.tags[RUN_KEY]}'",
+            max_results=1,
+            order_by=["attributes.start_time"],
+        )
+        earlier_tags = matches[0].data.tags if matches else {}
+        joined = membership.join(earlier_tags, self.branch, self.tags.get(membership.SUITE))
+        # `join` knows the suites of the other branches too.
+        suites = {key: earlier_tags[key] for key in earlier_tags.keys() & {membership.SUITE}}
+        changes = {**self.tags, **suites, **joined}
+        if matches:
+            run = matches[0]
+            client.update_run(run.info.run_id, status="RUNNING", name=self.name)
+        else:
+            run = client.create_run(experiment, tags=changes, run_name=self.name)
+        run_id = run.info.run_id
+        new_params = {key: text for key, text in self.params.items() if key not in run.data.params}
+        log_texts(client, run_id, new_params, changes)
+        if self.inputs:
+            client.log_inputs(run_id, datasets=dataset_inputs(self.inputs, self.root))
+        return run_id, not matches
+
+
+def surviving_deletion(
+    method: Callable[Concatenate[Run, _Arguments], None],
+) -> Callable[Concatenate[Run, _Arguments], None]:
+    """Decorate a function that logs to a run, so that it is repeated in a new run after a deletion."""
+
+    @wraps(method)
+    def attempt(run: Run, /, *arguments: _Arguments.args, **options: _Arguments.kwargs) -> None:
+        try:
+            method(run, *arguments, **options)
+        except VSRError as error:
+            if not is_refusal(error) or run.exists():
+                raise
+            # A handle from `find_runs` gets no new run: the next report logs its result again.
+            if run.replace_if_deleted():
+                method(run, *arguments, **options)
+
+    return attempt
+
+
+@dataclass(unsafe_hash=True)
 class Run:
-    """A handle to an MLflow run. It is small and picklable, so workers can log to it too."""
+    """A handle to an MLflow run. It is small and picklable, so workers can log to it too.
+
+    If the run is deleted, a handle from `find_or_create` moves to a new run, and its `id` changes.
+    Other handles then log nothing.
+    """
 
     uri: str = field(repr=False)  # may contain a password
     id: str
+    _definition: _Definition | None = field(default=None, repr=False, compare=False)
 
     @classmethod
     def find_or_create(
@@ -68,38 +146,58 @@ class Run:
             ValueError: a digest is too long for MLflow.
         """
         store = uri()
-        all_tags = {
-            valid_key(key): redact(value)
-            for key, value in {**provenance_tags(), **tags, RUN_KEY: run_key}.items()
-        }
+        all_tags = {**provenance_tags(), **tags, RUN_KEY: run_key}
+        branch = branches.current()
         with translate_errors(store), exclusive(store):
             client = connect(store, create=True)
-            identifier = experiment_id(client, store, experiment)
-            matches = client.search_runs(
-                [identifier],
-                f"tags.`{RUN_KEY}` = '{run_key}'",
-                max_results=1,
-                order_by=["attributes.start_time"],
+            experiment = projects.scoped(client, experiment)
+            definition = _Definition(
+                experiment=experiment,
+                experiment_tags=projects.creation_tags(experiment),
+                name=name,
+                params={valid_key(key): redact(str(value)) for key, value in params.items()},
+                tags={valid_key(key): redact(value) for key, value in all_tags.items()},
+                inputs=inputs,
+                root=experiments.original(workspace_params.find().parent),
+                branch=branch,
             )
-            if matches:
-                run = matches[0]
-                client.update_run(run.info.run_id, status="RUNNING", name=name)
-            else:
-                run = client.create_run(identifier, tags=all_tags, run_name=name)
-            new_params = {
-                valid_key(key): redact(str(value))
-                for key, value in params.items()
-                if valid_key(key) not in run.data.params
-            }
-            log_texts(client, run.info.run_id, new_params, all_tags)
-            if inputs:
-                client.log_inputs(run.info.run_id, datasets=dataset_inputs(inputs))
-        return cls(store, run.info.run_id)
+            run_id, _ = definition.open(client, store)
+        return cls(store, run_id, definition)
+
+    def exists(self) -> bool:
+        """Whether the store has the run, undeleted. Raises `VSRError` if MLflow fails."""
+        with self._connect() as client:
+            stored = _stored_run(client, self.id)
+        return stored is not None and stored.info.lifecycle_stage != "deleted"
+
+    def replace_if_deleted(self) -> bool:
+        """Continue in a new run if this one was deleted. Returns whether that happened.
+
+        The new run gets the tags and curves that MLflow still has of the deleted one. All handles
+        of a run arrive at the same new run, because they find it by its run key.
+
+        Raises:
+            VSRError: MLflow does not answer or reports an error.
+        """
+        if self._definition is None or self.exists():
+            return False
+        with self._connect() as client, exclusive(self.uri):
+            deleted = _stored_run(client, self.id)
+            self.id, is_new = self._definition.open(client, self.uri)
+            if is_new:
+                log.warning(
+                    "MLflow's run %s was deleted, so it continues in a new one.",
+                    self._definition.name,
+                )
+            if is_new and deleted is not None:
+                _copy_run(client, deleted, self.id)
+        return True
 
     def metrics(self, step: int, values: Mapping[str, float]) -> None:
         """Log the value of each metric at one step, see `curves`."""
         self.curves({step: values})
 
+    @surviving_deletion
     def curves(self, points: Mapping[int, Mapping[str, float]]) -> None:
         """Log metrics given as {step: {name: value}}, except at steps a metric has already reached.
 
@@ -115,15 +213,14 @@ class Run:
             reached = {
                 point.key: point.step for point in client.get_run(self.id).data.to_proto().metrics
             }
-            new = [
-                Metric(valid_key(key), finite(key, value), now, step)
-                for step, values in points.items()
-                for key, value in values.items()
-                if reached.get(valid_key(key), -1) < step
-            ]
-            for first in range(0, len(new), 1000):
-                client.log_batch(self.id, metrics=new[first : first + 1000])
+            new = []
+            for step, values in points.items():
+                for key, value in values.items():
+                    if reached.get(valid_key(key), -1) < step:
+                        new.append(Metric(valid_key(key), finite(key, value), now, step))
+            _log_metrics(client, self.id, new)
 
+    @surviving_deletion
     def update(self, values: Mapping[str, float]) -> None:
         """Log metrics that are not curves, such as costs, unless the run already has these values.
 
@@ -141,6 +238,7 @@ class Run:
         if values != {key: point.value for key, point in last.items()}:
             self.metrics(max((point.step for point in last.values()), default=-1) + 1, values)
 
+    @surviving_deletion
     def images(self, step: int, images: Mapping[str, np.ndarray]) -> None:
         """Log named (H, W, 3) uint8 RGB images, except those that the run already has at `step`.
 
@@ -164,6 +262,7 @@ class Run:
                         self.id, np.ascontiguousarray(image), key=name, step=step, synchronous=True
                     )
 
+    @surviving_deletion
     def artifact(self, path: Path) -> None:
         """Upload a file or folder as an artifact under its own name, replacing an earlier one.
 
@@ -178,17 +277,20 @@ class Run:
             else:
                 client.log_artifact(self.id, str(path))
 
-    def tag(self, tags: Mapping[str, str]) -> None:
-        """Set tags, replacing those of the same names.
+    @surviving_deletion
+    def tag(self, tags: Mapping[str, str | None]) -> None:
+        """Set tags, replacing those of the same names. A value of None removes the tag.
 
         Raises:
             VSRError: MLflow does not answer or reports an error.
         """
+        if not tags:
+            return
+        changes = {valid_key(key): value and redact(value) for key, value in tags.items()}
         with self._connect() as client:
-            log_texts(
-                client, self.id, {}, {valid_key(key): redact(value) for key, value in tags.items()}
-            )
+            log_texts(client, self.id, {}, changes)
 
+    @surviving_deletion
     def finish(self, status: Status) -> None:
         """End the run with that status.
 
@@ -247,28 +349,72 @@ def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
     return runs
 
 
+def supersede(runs: Mapping[Run, Mapping[str, str]]) -> None:
+    """Take runs, given with their tags, out of the current git branch; see `membership`.
+
+    A queued DVC experiment replaces no result, so there this does nothing.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
+    if not runs or experiments.is_copy(workspace_params.find().parent):
+        return
+    branch = branches.current()
+    for run, tags in runs.items():
+        run.tag(membership.leave(tags, branch))
+
+
 def all_exist(ids: Sequence[str]) -> bool:
     """Whether the store has all these runs, undeleted. Raises `VSRError` if MLflow fails."""
     preflight()
     with translate_errors(uri()):
         client = connect(uri())
         everywhere = [each.experiment_id for each in client.search_experiments()]
-        return all(
-            len(client.search_runs(everywhere, f"run_id IN ({', '.join(map(repr, part))})"))
-            == len(part)
-            for part in (ids[first : first + 100] for first in range(0, len(ids), 100))
-        )
+        for first in range(0, len(ids), 100):
+            batch = ids[first : first + 100]
+            listed = ", ".join(map(repr, batch))
+            if len(client.search_runs(everywhere, f"run_id IN ({listed})")) < len(batch):
+                return False
+    return True
 
 
 def log_texts(
-    client: MlflowClient, run_id: str, params: Mapping[str, str], tags: Mapping[str, str]
+    client: MlflowClient, run_id: str, params: Mapping[str, str], tags: Mapping[str, str | None]
 ) -> None:
-    """Log params and tags in batches of the size that MLflow accepts."""
+    """Log params and tags in batches of the size that MLflow accepts; remove tags that are None."""
     from mlflow.entities import Param, RunTag
 
     all_params = [Param(key, value) for key, value in params.items()]
-    all_tags = [RunTag(key, value) for key, value in tags.items()]
+    all_tags = [RunTag(key, value) for key, value in tags.items() if value is not None]
     for first in range(0, max(len(all_params), len(all_tags)), 100):
         client.log_batch(
             run_id, params=all_params[first : first + 100], tags=all_tags[first : first + 100]
         )
+    for key, value in tags.items():
+        if value is None and key in client.get_run(run_id).data.tags:
+            client.delete_tag(run_id, key)
+
+
+def _log_metrics(client: MlflowClient, run_id: str, points: Sequence[entities.Metric]) -> None:
+    for first in range(0, len(points), 1000):
+        client.log_batch(run_id, metrics=points[first : first + 1000])
+
+
+def _stored_run(client: MlflowClient, run_id: str) -> entities.Run | None:
+    """Return a run, even a deleted one; None once `mlflow gc` has removed it."""
+    from mlflow.exceptions import MlflowException
+
+    try:
+        return client.get_run(run_id)
+    except MlflowException as error:
+        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
+            raise
+        return None
+
+
+def _copy_run(client: MlflowClient, source: entities.Run, target_id: str) -> None:
+    """Copy the curves and tags of a run. Its model stays behind, so the target logs its own."""
+    for name in source.data.metrics:
+        _log_metrics(client, target_id, client.get_metric_history(source.info.run_id, name))
+    tags = {key: text for key, text in source.data.tags.items() if not key.startswith(_MODEL_TAGS)}
+    log_texts(client, target_id, {}, tags)

@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import metrics, results
-from pipelines.params import Params
+from pipelines.params import Params, own_code
 from pipelines.results import Cost, Result, Timing
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.tracking.membership import suite_list
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record
 from pipelines.video.images import read_picture
@@ -21,9 +22,6 @@ if TYPE_CHECKING:  # importing pandas takes a second
 METHODS = "vsr/methods"
 EVALUATIONS = "vsr/evaluations"
 MEASUREMENTS = "vsr/measurements"
-
-SUPERSEDED = "vsr.superseded"
-"""The tag that is `true` for an evaluation whose result is outdated or replaced."""
 
 MAX_METRICS = 40
 """A run has fewer metrics than this; more make MLflow's tables and charts slow and unreadable."""
@@ -45,12 +43,14 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
     Raises:
         VSRError: MLflow does not answer, or rejects the run.
     """
+    tags = _tags(record, corpus=record.get("corpus"), degradation=record.get("degradation"))
+    tags |= _degradation_tags(params, record.get("degradation"))
+    tags["vsr.suite"] = suite_tag(params, record["name"])
     return tracking.Run.find_or_create(
         name=record["name"],
         run_key=record["run_key"],
         params=record["params"],
-        tags=_tags(record, corpus=record.get("corpus"), degradation=record.get("degradation"))
-        | {"vsr.suite": suite_tag(params, record["name"])},
+        tags=tags,
         inputs=[(path, digest, "training") for path, digest in inputs.items()],
         experiment=METHODS,
     )
@@ -103,6 +103,7 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
         tags={
             **{f"vsr.{name}": value for name, value in known.items()},
             **tracking.device_tags(device=result.device, scoring_device=result.scoring_device),
+            **_degradation_tags(params, degradation),
             "vsr.suite": suite_tag(params, result.method, corpus, degradation),
             "vsr.skipped": "; ".join(
                 f"{name}: {reason}" for name, reason in result.lead.skipped.items()
@@ -173,7 +174,17 @@ def _tags(record: Record, *, corpus: str | None, degradation: str | None) -> dic
         "trained_on": record.get("trained_on"),
         "seed": record["params"].get("training.seed"),
     }
+    prior = record.get("prior")
+    if prior and prior["kind"] == "own":
+        tags["prior_code"] = (prior["model"] or {}).get("code")
     return {f"vsr.{key}": str(value) for key, value in tags.items() if value is not None}
+
+
+def _degradation_tags(params: Params, degradation: str | None) -> dict[str, str]:
+    """The tag that names the user's own steps of a degradation; empty if it has none."""
+    steps = own_code.entries_in(params.recipes.get(degradation or ""))
+    codes = ", ".join(step.code for step in steps)
+    return {"vsr.degradation_code": codes} if codes else {}
 
 
 def suite_tag(
@@ -190,7 +201,7 @@ def suite_tag(
         and (corpus is None or corpus in suite.corpora)
         and (degradation is None or degradation in suite.degradations)
     ]
-    return f"|{'|'.join(names)}|" if names else "none"
+    return suite_list(names)
 
 
 def _values(result: Result) -> dict[str, float]:

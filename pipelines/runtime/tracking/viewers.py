@@ -33,6 +33,9 @@ def log(studies: Iterable[Study]) -> None:
             0, values | {f"agreement/{name}": share for name, share in study.agreement.items()}
         )
         run.finish("FINISHED")
-        for other, tags in tracking.find_runs(VIEWERS, "tags.`vsr.current` = 'true'").items():
-            if other != run and tags["mlflow.runName"] == study.suite:
-                other.tag({"vsr.current": "false"})
+        earlier = {
+            other: tags
+            for other, tags in tracking.find_runs(VIEWERS, "tags.`vsr.current` = 'true'").items()
+            if other != run and tags["mlflow.runName"] == study.suite
+        }
+        tracking.supersede(earlier)

@@ -106,7 +106,7 @@ def save_view(
     store = uri()
     with translate_errors(store), exclusive(store):
         client = connect(store)
-        identifier = experiment_id(client, store, experiment)
+        identifier = experiment_id(client, store, projects.scoped(client, experiment))
         saved = client.get_experiment(identifier).tags.get(key)
         if saved is None or json.loads(saved)["state"] != packed:
             now = int(time.time() * 1000)

@@ -6,9 +6,11 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+import mlflow.cli
 import numpy as np
 import pandas as pd
 import pytest
+from click.testing import CliRunner
 from mlflow import MlflowClient
 from mlflow.entities import Run
 
@@ -18,6 +20,7 @@ from pipelines import results as results_
 from pipelines.params import Params
 from pipelines.results import Cell, Cost, Result, Scores, Timing, load
 from pipelines.runtime import tracking
+from pipelines.runtime.branches import Branch
 from pipelines.runtime.tracking import stage_runs, tracked
 from pipelines.support.digests import sha256
 from pipelines.training import saved_network
@@ -29,6 +32,7 @@ from tests.support.stage_stubs import DIGEST, stage
 @pytest.fixture
 def client(empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MlflowClient:
     shutil.copyfile(empty, tmp_path / "mlflow.db")
+    monkeypatch.setenv("VSR_BRANCH", "main")
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path / 'mlflow.db'}")
     return MlflowClient(f"sqlite:///{tmp_path / 'mlflow.db'}")
 
@@ -127,6 +131,7 @@ def test_a_repeated_evaluation_is_one_run(client: MlflowClient, tmp_path: Path) 
         "trained_on": "parallax/bi_x4",
         "seed": "3",
         "suite": "|first_look|",
+        "branch.main": "|first_look|",
         "skipped": "vmaf: ffmpeg has no libvmaf: install one that has, & say so",
         "network": "key of basicvsr_bi",
         "run_key": "key of score@basicvsr_bi-parallax-crf25_x4",
@@ -314,6 +319,58 @@ def test_the_report_updates_suites_and_their_best_networks(
         == "basicvsr_bi"
     )
     assert "MLflow has no model" not in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_branch_leaves_the_alias_and_view_of_another_alone(client, tmp_path, monkeypatch):
+    params = fabricated.params()
+    cells = load(fabricated.results(tmp_path / "results"))
+    (tmp_path / "report").mkdir()
+    methods = {"main": "basicvsr_bi", "idea": "basicvsr_crf25"}
+    for branch, name in methods.items():
+        monkeypatch.setenv("VSR_BRANCH", branch)
+        run = tracked.training(record(name), {}, params)
+        tracking.register_model(run, name, "absent", name, registered=tracked.MODEL)
+        params.suites["first_look"].methods[:] = [name]
+        log(tmp_path / "results", params, tmp_path / "work")
+        tracked.report(tmp_path / "report", cells, params)
+    assert client.get_registered_model("vsr").aliases == {
+        "best-first_look": 1,
+        "best-first_look-idea": 2,
+    }
+    assert set(tracking.view_addresses()) == {"first_look", "first_look-idea"}
+    for branch, name in methods.items():
+        in_view = tracked.of_suite("first_look", Branch(branch, "main"))
+        shown = tracking.find_runs(tracked.EVALUATIONS, in_view).values()
+        assert {tags["vsr.name"] for tags in shown} == {name}
+    assert not tracking.find_runs(tracked.REPORTS, "tags.`vsr.superseded` = 'true'")
+
+
+@pytest.mark.slow
+def test_freeing_space_as_the_manual_says_keeps_aliased_models(client, tmp_path, monkeypatch):
+    for name in ("params.yaml", "dvc.yaml"):
+        (tmp_path / name).touch()
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    trainings = {}
+    for name in ("aliased", "replaced", "current"):
+        described = {**record("bicubic"), "name": name, "run_key": name}
+        saved = saved_network.write(tmp_path / name, vsr.create("bicubic"), described)
+        run = trainings[name] = tracked.training(saved, {}, fabricated.params())
+        path = f"{name}/model.safetensors"
+        tracking.register_model(run, name, path, saved["sha256"], registered="vsr")
+        run.tag({"vsr.superseded": str(name != "current").lower()})
+    tracking.set_alias("vsr", "paper", trainings["aliased"])
+
+    manual = (Path(__file__).parents[4] / "docs/mlflow.md").read_text()
+    exec(manual.partition("```python\n")[2].partition("```")[0], {})
+    freed = CliRunner().invoke(mlflow.cli.gc, ["--backend-store-uri", tracking.uri()])
+    assert freed.exit_code == 0, freed.output
+
+    assert set(runs(client, tracked.METHODS)) == {"aliased", "current"}
+    assert len(list(tmp_path.glob("mlruns/**/model.safetensors"))) == 2
+    for uri in ("models:/vsr@paper", "models:/vsr/3"):
+        assert sha256(vsr.load(uri).checkpoint) == saved["sha256"]
 
 
 @pytest.mark.slow

@@ -17,6 +17,7 @@ from pathlib import Path
 import mlflow
 import numpy as np
 import pytest
+import sqlalchemy
 from mlflow import MlflowClient
 
 import vsr
@@ -311,12 +312,40 @@ def test_secrets_are_not_logged(store: str) -> None:
     assert "secret" not in str(kept.tags) + repr(run)
 
 
-def test_a_deleted_experiment_is_reported(store: str) -> None:
-    start()
+def test_a_full_store_gives_one_sentence(store: str, capfd) -> None:
+    run = start()
+    engine = MlflowClient(store)._tracking_client.store.engine
+    engine.dispose()
+    sqlalchemy.event.listen(engine, "connect", lambda db, _: db.execute("PRAGMA max_page_count=1"))
+    with pytest.raises(VSRError, match="^the disk of MLflow's store .* is full: free some space"):
+        run.curves({step: {"loss": 1.0} for step in range(1000)})
+    assert "Traceback" not in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("deleted", ["run", "experiment", "run, for good"])
+def test_a_deleted_run_continues_in_a_new_one(store: str, deleted: str) -> None:
+    run = start(params={"rate": 1})
+    run.metrics(1, {"loss": 3.0})
+    on_worker, old_id = pickle.loads(pickle.dumps(run)), run.id
     client = MlflowClient(store)
-    client.delete_experiment(client.get_experiment_by_name("vsr/methods").experiment_id)
-    with pytest.raises(VSRError, match="mlflow experiments restore"):
-        start()
+    if deleted == "experiment":
+        client.delete_experiment(client.get_run(old_id).info.experiment_id)
+    else:
+        client.delete_run(old_id)
+    if deleted == "run, for good":
+        client._tracking_client.store._hard_delete_run(old_id)  # what `mlflow gc` does
+
+    on_worker.metrics(2, {"loss": 2.0})
+    tracking.register_model(run, "m", "absent", "0" * 64, registered="vsr")
+    run.finish("FINISHED")
+
+    assert list(tracking.find_runs("vsr/methods")) == [run] == [on_worker]
+    new = client.get_run(run.id)
+    assert run.id != old_id and new.info.status == "FINISHED" and new.data.params == {"rate": "1"}
+    steps = [point.step for point in client.get_metric_history(run.id, "loss")]
+    assert steps == ([2] if deleted == "run, for good" else [1, 2])
+    assert tracking.set_alias("vsr", "best-suite", run)
+    assert not tracking.Run(store, old_id).exists()
 
 
 @pytest.mark.slow

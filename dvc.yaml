@@ -196,6 +196,7 @@ stages:
         - data/hr/${item.corpus}
         - data/truth/${item.corpus}
         - data/code/networks/${item.network}.json
+        - data/code/starts/${key}.json
         - data/code/stages/start.json
       outs:
         - data/trained/${key}

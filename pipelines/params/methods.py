@@ -64,8 +64,15 @@ class ParameterGroup(Strict):
     """
 
     prefix: str
-    rate: Annotated[float, Field(ge=0, le=1)]
+    """The start of the parameters' names. A `*` stands for any text: `"*dcn"` matches all names
+    that contain `dcn`."""
+    rate: Annotated[float, Field(ge=0)]
     frozen: Annotated[int, Field(ge=0)]
+
+    def matches(self, name: str) -> bool:
+        """Whether the name of a parameter fits the prefix."""
+        pattern = ".*".join(re.escape(part) for part in self.prefix.split("*"))
+        return re.match(pattern, name) is not None
 
 
 class Meta(Strict):
@@ -196,6 +203,16 @@ class Training(Schedule, Losses):
         if self.adversarial:
             self.adversarial.discriminator.check_periods(self.iterations)
         return self
+
+    @property
+    def group_factors(self) -> list[float]:
+        """The factor on the learning rate of each group, starting with the default group's 1.
+
+        A group with an empty prefix leaves no parameter to the default group.
+        """
+        factors = [group.rate for group in self.groups]
+        covers_all = any(group.matches("") for group in self.groups)
+        return factors if covers_all else [1.0, *factors]
 
     @property
     def scales(self) -> Range | None:

@@ -2,17 +2,41 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, PositiveFloat, PositiveInt, model_validator
+from pydantic import (
+    BeforeValidator,
+    Field,
+    NonNegativeFloat,
+    NonNegativeInt,
+    PositiveFloat,
+    PositiveInt,
+    Tag,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
+from pydantic import Discriminator as ChosenBy
+from pydantic_core import PydanticKnownError
 
 from pipelines.params.base import Name, Strict, optional
+from pipelines.params.own_code import OwnCode
 
 Precision = Literal["float32", "torch_default", "tf32", "bfloat16", "float16"]
 
 
+def _by_code(built_in: str, own: str) -> ChosenBy:
+    """Choose between two schemas, by their names: `own` for an entry that has the key `code`."""
+
+    def choose(entry: object) -> str:
+        has_code = isinstance(entry, OwnCode) or isinstance(entry, dict) and "code" in entry
+        return own if has_code else built_in
+
+    return ChosenBy(choose)
+
+
 class Optimiser(Strict):
-    """The optimiser: Adam, AdamW (with decoupled weight decay) or Muon.
+    """A built-in optimiser: Adam, AdamW (with decoupled weight decay) or Muon.
 
     `decay` is the weight decay. For Muon, see `pipelines/training/optimisation/muon.py`.
     """
@@ -20,6 +44,82 @@ class Optimiser(Strict):
     kind: Literal["adam", "adamw", "muon"]
     betas: tuple[Annotated[float, Field(ge=0, lt=1)], Annotated[float, Field(ge=0, lt=1)]]
     decay: Annotated[float, Field(ge=0)]
+    eps: PositiveFloat | None = optional()
+    """Added to the denominator of Adam's update; by default 1e-8."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _point_to_code(cls, entry: Any) -> Any:
+        kind = entry.get("kind", "adam") if isinstance(entry, dict) else entry
+        if isinstance(kind, str) and kind not in ("adam", "adamw", "muon"):
+            raise ValueError(
+                "set `kind` to adam, adamw or muon, or name a class as in {code: torch.optim.SGD, "
+                "options: {momentum: 0.9}}"
+            )
+        return entry
+
+
+class OwnOptimiser(OwnCode):
+    """Any optimiser with PyTorch's interface, such as `torch.optim.SGD`.
+
+    It is created as `code(parameter_groups, lr=rate, **options)`.
+    """
+
+    trial = "pipelines.training.trials:try_optimiser"
+
+    @model_validator(mode="after")
+    def _check_no_rate(self) -> Self:
+        if "lr" in self.options:
+            raise ValueError("remove `lr` from the `options`, and set the recipe's `rate` instead")
+        return self
+
+
+class OwnSchedule(OwnCode):
+    """Any learning-rate scheduler with PyTorch's interface, such as `MultiStepLR`.
+
+    It is created as `code(optimiser, **options)`, and is stepped once per training step. Unless the
+    options set them, `total_steps` is the recipe's `iterations` and `max_lr` is its `rate`.
+    """
+
+    trial = "pipelines.training.trials:try_schedule"
+
+    schedulers: Annotated[list[OwnCode], Field(min_length=1)] | None = optional()
+    """The schedulers that `SequentialLR` or `ChainedScheduler` combines, each with its `code` and
+    `options`."""
+    warmup_iter: PositiveInt | None = optional()
+    """BasicSR's warm-up, for training exactly as it does. Before step `warmup_iter`, it overwrites
+    the learning rate, so a scheduler such as `MultiStepLR` never reaches the full rate."""
+
+    @model_validator(mode="after")
+    def _check_schedulers(self) -> Self:
+        if "schedulers" in self.options:
+            raise ValueError("move `schedulers` out of the `options`, and put it beside `code`")
+        return self
+
+
+def _cosine_as_default(schedule: object) -> object:
+    """Read `schedule: cosine` as an unset key, so that both spellings give the same recipe."""
+    if isinstance(schedule, str) and schedule not in ("cosine", "constant"):
+        raise ValueError(
+            "write cosine, constant, or a class as in {code: torch.optim.lr_scheduler.StepLR, "
+            "options: {step_size: 1000}}"
+        )
+    return None if schedule == "cosine" else schedule
+
+
+def _name_or_code(schedule: object) -> str:
+    return "name" if isinstance(schedule, str) else "OwnSchedule"
+
+
+AnyOptimiser = Annotated[
+    Annotated[Optimiser, Tag("Optimiser")] | Annotated[OwnOptimiser, Tag("OwnOptimiser")],
+    _by_code("Optimiser", "OwnOptimiser"),
+]
+AnySchedule = Annotated[
+    Annotated[Literal["cosine", "constant"], Tag("name")]
+    | Annotated[OwnSchedule, Tag("OwnSchedule")],
+    ChosenBy(_name_or_code),
+]
 
 
 class Period(Strict):
@@ -35,10 +135,17 @@ class Period(Strict):
 class Learning(Strict):
     """The optimiser and learning-rate schedule of one network."""
 
-    optimiser: Optimiser
+    optimiser: AnyOptimiser
     rate: PositiveFloat
-    """The learning rate, which falls to `final_rate` along a cosine."""
-    final_rate: Annotated[float, Field(ge=0)]
+    """The learning rate at the start of the `schedule`."""
+    schedule: Annotated[AnySchedule | None, BeforeValidator(_cosine_as_default)] = optional()
+    """How the learning rate changes. By default it falls to `final_rate` along a cosine. With
+    another schedule, `final_rate` and `periods` have no effect."""
+    final_rate: NonNegativeFloat | None = Field(
+        default=None, validate_default=True, exclude_if=lambda value: value is None
+    )
+    """The learning rate at the end of the cosine, which requires it. It is the same for all groups
+    of parameters, except that a group which starts below it keeps its learning rate."""
     periods: Annotated[list[Period], Field(min_length=1)] | None = None
     """The cosine restarts at each. Their iterations must sum to those of the training."""
     warmup: PositiveInt | None = optional()
@@ -48,16 +155,26 @@ class Learning(Strict):
     ema: Annotated[float, Field(gt=0, lt=1)] | None
     """The decay of a moving average of the weights, which is validated and saved; null for none."""
 
+    @field_validator("final_rate")
+    @classmethod
+    def _required_by_the_cosine(cls, value: float | None, info: ValidationInfo) -> float | None:
+        is_cosine = "schedule" in info.data and info.data["schedule"] is None
+        if value is None and is_cosine:
+            raise PydanticKnownError("missing")  # so it is named together with other missing keys
+        return value
+
     def check_periods(self, iterations: int) -> None:
         """Check that the periods of the schedule, if any, add up to `iterations`.
 
         Raises:
             ValueError: they add up to more or fewer iterations.
         """
-        if self.periods and sum(period.iterations for period in self.periods) != iterations:
+        if self.schedule is not None or not self.periods:
+            return
+        total = sum(period.iterations for period in self.periods)
+        if total != iterations:
             raise ValueError(
-                f"the periods sum to {sum(period.iterations for period in self.periods)} "
-                f"iterations, but the training has {iterations}"
+                f"the periods sum to {total} iterations, but the training has {iterations}"
             )
 
 
@@ -72,10 +189,17 @@ class Discriminator(Learning):
     options: dict[str, Any]
 
 
-class Weighted(Strict):
-    """A term of the loss, multiplied by `weight`."""
+class OwnDiscriminator(Learning, OwnCode):
+    """A discriminator of your own: an `nn.Module` that is created as `code(**options)`.
 
-    weight: PositiveFloat
+    It takes frames (N, 3, H, W) in [0, 1] and returns one logit per frame, patch or pixel.
+    """
+
+
+class Weighted(Strict):
+    """A term of the loss, multiplied by `weight`. With a weight of 0 it has no effect."""
+
+    weight: NonNegativeFloat
 
 
 class OutputLoss(Weighted):
@@ -159,7 +283,17 @@ class Adversarial(Weighted):
 
     kind: Literal["adversarial"]
     form: Literal["vanilla", "lsgan", "hinge"]
-    discriminator: Discriminator
+    discriminator: Annotated[
+        Annotated[Discriminator, Tag("Discriminator")]
+        | Annotated[OwnDiscriminator, Tag("OwnDiscriminator")],
+        _by_code("Discriminator", "OwnDiscriminator"),
+    ]
+    real_first: bool | None = optional()
+    """The discriminator sees the real frames before the restored ones, as in BasicSR. The order
+    matters if it has spectral or batch normalisation, whose state changes in every pass."""
+    relativistic: bool | None = optional()
+    """Judge each logit relative to the mean logit of the other side (ESRGAN, ECCVW 2018, Eqs. 1
+    and 2). The mean is that of a micro-batch."""
 
 
 class NetworkLoss(Weighted):
@@ -167,6 +301,31 @@ class NetworkLoss(Weighted):
 
     kind: Literal["own"]
     of: str
+
+
+class OwnLoss(OutputLoss, OwnCode):
+    """A loss that your own function or class computes, as `code(restored, truth)`.
+
+    It returns a tensor with one number, or with one number per frame or clip.
+    """
+
+    kind: Literal["own"]
+    takes: Literal["frame", "clip"] = "frame"
+    """`frame` passes all frames as one batch (N·T, 3, H, W), and `clip` passes (N, T, 3, H, W)."""
+    reference: bool = True
+    """Whether it gets the ground truth, as its second argument."""
+    better: Literal["higher", "lower"] | None = optional()
+    """`higher` marks a similarity such as SSIM, whose loss is 1 minus its value."""
+    output: NonNegativeInt | str | None = optional()
+    """If it returns several values: the index or key of the loss, or `sum` to add them up."""
+    reduction: Literal["mean", "sum"] | None = optional()
+    """Whether it returns the mean or the sum over its batch. This keeps the loss the same on any
+    number of workers. By default it is `mean`, unless the `options` have `reduction: sum`."""
+
+    @property
+    def is_summed(self) -> bool:
+        """Whether the loss is a sum over the batch."""
+        return (self.reduction or self.options.get("reduction")) == "sum"
 
 
 Loss = Annotated[
@@ -180,7 +339,10 @@ Loss = Annotated[
     | FrameDifference
     | Perceptual
     | Adversarial
-    | NetworkLoss,
+    | Annotated[
+        Annotated[NetworkLoss, Tag("NetworkLoss")] | Annotated[OwnLoss, Tag("OwnLoss")],
+        _by_code("NetworkLoss", "OwnLoss"),
+    ],
     Field(discriminator="kind"),
 ]
 
@@ -195,6 +357,12 @@ class Losses(Strict):
     def _one_discriminator(self) -> Losses:
         if sum(isinstance(loss, Adversarial) for loss in self.losses) > 1:
             raise ValueError("there is more than one adversarial loss: keep only one")
+        return self
+
+    @model_validator(mode="after")
+    def _check_weights(self) -> Losses:
+        if not any(loss.weight for loss in self.losses):
+            raise ValueError("all `losses` have the weight 0: give one a positive weight")
         return self
 
     @property

@@ -6,6 +6,7 @@ from torch import nn
 
 from pipelines.params import Training
 from pipelines.support.errors import VSRError, unknown
+from pipelines.support.notes import Note
 from pipelines.training.learners import Group
 
 
@@ -16,30 +17,25 @@ def groups(network: nn.Module, training: Training) -> list[Group]:
     Parameters that the network created without `requires_grad` are in no group.
 
     Raises:
-        VSRError: a prefix matches no parameter or occurs twice, or all parameters are frozen at the
-            first step.
+        VSRError: a prefix without `*` matches no parameter, a prefix occurs twice, or all
+            parameters are frozen at the first step.
     """
-    members: dict[str | None, list[nn.Parameter]] = {
-        None: [],
-        **{group.prefix: [] for group in training.groups},
-    }
-    if len(members) <= len(training.groups):
-        prefixes = [group.prefix for group in training.groups]
-        twice = next(prefix for prefix in prefixes if prefixes.count(prefix) > 1)
-        raise VSRError(f"`groups` has the prefix {twice!r} twice: remove one of them.")
-    # Prefixes are those of an adapter's module, without the adapter's own.
-    module = network.get_submodule("network" if getattr(network, "wraps_foreign", False) else "")
-    parameters = dict(module.named_parameters())
+    prefixes = [group.prefix for group in training.groups]
+    for prefix in prefixes:
+        if prefixes.count(prefix) > 1:
+            raise VSRError(f"`groups` has the prefix {prefix!r} twice: remove one of them.")
+    members: dict[str | None, list[nn.Parameter]] = {prefix: [] for prefix in (None, *prefixes)}
+    parameters = _named_parameters(network)
     trainable = {name: value for name, value in parameters.items() if value.requires_grad}
     if not trainable:
         raise VSRError("the network has no parameters to train: make it a baseline.")
     for group in training.groups:
         # A part that the constructor has frozen may be frozen again.
         names = trainable if group.rate else parameters
-        if not any(name.startswith(group.prefix) for name in names):
+        if "*" not in group.prefix and not any(map(group.matches, names)):
             raise unknown("prefix of parameters", group.prefix, set(map(_top_level, names)))
     for name, parameter in trainable.items():
-        matching = [group.prefix for group in training.groups if name.startswith(group.prefix)]
+        matching = [group.prefix for group in training.groups if group.matches(name)]
         members[max(matching, key=len, default=None)].append(parameter)
     parameter_groups = [Group(members[None])]
     for group in training.groups:
@@ -60,6 +56,25 @@ def groups(network: nn.Module, training: Training) -> list[Group]:
             "the `groups`."
         )
     return parameter_groups
+
+
+def unmatched(network: nn.Module, training: Training) -> list[Note]:
+    """Return a note for each prefix with `*` that matches no parameter.
+
+    That is no error, because BasicSR applies the same patterns to all networks.
+    """
+    names = _named_parameters(network)
+    return [
+        Note(f"no parameter matches the group {group.prefix!r}")
+        for group in training.groups
+        if not any(map(group.matches, names))
+    ]
+
+
+def _named_parameters(network: nn.Module) -> dict[str, nn.Parameter]:
+    """The parameters by name. A user's class has its own names, without those of its adapter."""
+    module = network.get_submodule("network" if getattr(network, "wraps_foreign", False) else "")
+    return dict(module.named_parameters())
 
 
 def _top_level(name: str) -> str:

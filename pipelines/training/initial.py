@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 import torch
@@ -126,7 +127,8 @@ def initialise_unset(
             )
         else:
             is_set = layer not in draws or not _is_as_drawn(layer, draws[layer])
-        if is_set or key.startswith(frozen) or not all(p.requires_grad for p in layer.parameters()):
+        is_frozen = any(fnmatchcase(key, f"{prefix}*") for prefix in frozen)
+        if is_set or is_frozen or not all(p.requires_grad for p in layer.parameters()):
             deliberate[name] = [(value, value.clone()) for value in layer.parameters()]
     initialise_near_base(network)
     spared = [name for name, pairs in deliberate.items() if not all(a.equal(b) for a, b in pairs)]

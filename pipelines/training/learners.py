@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
 
 import torch
@@ -15,27 +14,21 @@ from models.native.convolution import use_native
 from pipelines.monitoring import Metrics
 from pipelines.networks import duplicate, set_layout
 from pipelines.params import Learning, Schedule
+from pipelines.params.optimisation import OwnOptimiser
 from pipelines.support.errors import VSRError
 from pipelines.training import ranks
-from pipelines.training.optimisation.muon import Muon
-from pipelines.training.optimisation.sharding import gather_state
-from pipelines.training.schedules import rate
-
-
-@dataclass(frozen=True)
-class Group:
-    """A group of parameters that is trained at `factor` times the learning rate.
-
-    It is frozen for the first `frozen` steps.
-    """
-
-    parameters: list[nn.Parameter]
-    factor: float = 1.0
-    frozen: int = 0
+from pipelines.training.optimisation.optimisers import Group as Group
+from pipelines.training.optimisation.optimisers import Optimisation
+from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 
 
 def _total(terms: dict[str, Tensor]) -> Tensor:
     return torch.stack(list(terms.values())).sum() if len(terms) > 1 else next(iter(terms.values()))
+
+
+def _real_parameters(network: nn.Module) -> list[Tensor]:
+    """The parameters that can be averaged, which are all but those of integers."""
+    return [each for each in network.parameters() if each.is_floating_point() or each.is_complex()]
 
 
 class Learner:
@@ -67,33 +60,22 @@ class Learner:
                 et al., "ZeRO", SC 2020, stage 1).
         """
         self.network.to(device)
-        self._average = (
-            None if self.learning.ema is None else duplicate(self.network).requires_grad_(False)
-        )
-        if device.type == "cpu" and takes_shortcuts(self.network):
+        is_own = isinstance(self.learning.optimiser, OwnOptimiser)
+        optimisation = (OwnOptimisation if is_own else Optimisation)(self.learning, self.groups)
+        self._optimisation = optimisation
+        self._average = None
+        if self.learning.ema is not None or optimisation.has_evaluation_weights:
+            self._average = duplicate(self.network).requires_grad_(False)
+        can_be_native = device.type == "cpu" and optimisation.takes_channels_last
+        if can_be_native and takes_shortcuts(self.network):
             for network in {self.network, self.final}:
                 set_layout(network, torch.channels_last)
                 use_native(network)
         # Other buffers are caches, whose shapes may follow the input.
         self._saved_buffers = dict(self.network.named_buffers()).keys() & self.network.state_dict()
-        self._optimiser: Any
-        optimiser = self.learning.optimiser
-        optimiser_type = {"adam": torch.optim.Adam, "adamw": torch.optim.AdamW, "muon": Muon}[
-            optimiser.kind
-        ]
-        options: dict[str, Any] = {"betas": optimiser.betas, "weight_decay": optimiser.decay}
-        if optimiser_type is not Muon:
-            options["fused"] = all(map(torch.is_floating_point, self._parameters))
-        groups = [{"params": group.parameters} for group in self.groups]
-        if sharded:
-            from torch.distributed.optim import ZeroRedundancyOptimizer  # takes a second
-
-            self._optimiser = ZeroRedundancyOptimizer(groups, optimiser_type, **options)
-        else:
-            self._optimiser = optimiser_type(groups, **options)
-        self._sharded = sharded
+        optimisation.begin(schedule, sharded)
+        self._optimiser = optimisation.optimiser
         self._scaler = torch.amp.GradScaler(device.type, enabled=schedule.precision == "float16")
-        self._iterations = schedule.iterations
         self._accumulated: list[tuple[float, dict[str, Tensor]]] = []
 
     @property
@@ -167,21 +149,16 @@ class Learner:
             for name in terms
         }
         loss = _total(terms)
-        for group, options in zip(self.groups, self._optimiser.param_groups, strict=True):
-            options["lr"] = rate(self.learning, self._iterations, step, group.factor)
+        rate = self._optimisation.set_rates(step)
         self._scaler.unscale_(self._optimiser)
         norm = nn.utils.clip_grad_norm_(
             self._parameters, self.learning.clip_gradients or float("inf")
         )
-        self._check(loss, norm, step)
-        self._scaler.step(self._optimiser)
+        self._check(loss, norm, step, rate)
+        self._optimisation.step(self._scaler, step)
         self._scaler.update()
         self._update_average()
-        metrics = {
-            "loss": loss.item(),
-            "rate": rate(self.learning, self._iterations, step),
-            "gradient": norm.item(),
-        }
+        metrics = {"loss": loss.item(), "rate": rate, "gradient": norm.item()}
         if len(terms) > 1:
             metrics |= {f"loss/{name}": term.item() for name, term in terms.items()}
         offsets = [conv.mean_offset for conv in self._deform_convs if conv.mean_offset is not None]
@@ -195,9 +172,7 @@ class Learner:
         """
         return {
             "network": self.network.state_dict(),
-            "optimiser": gather_state(self._optimiser, self._parameters)
-            if self._sharded
-            else self._optimiser.state_dict(),
+            "optimiser": self._optimisation.state(),
             "average": None if self._average is None else self._average.state_dict(),
             "scaler": self._scaler.state_dict() if self._scaler.is_enabled() else None,
         }
@@ -219,9 +194,7 @@ class Learner:
                 )
         try:
             self.network.load_state_dict(state["network"])
-            self._optimiser.load_state_dict(
-                {**state["optimiser"], "state": self._laid_out(state["optimiser"]["state"])}
-            )
+            self._optimisation.restore(state["optimiser"])
             if self._average is not None:
                 self._average.load_state_dict(state["average"])
         except (LookupError, RuntimeError, ValueError) as error:
@@ -230,34 +203,8 @@ class Learner:
             ) from error
         if self._scaler.is_enabled():
             self._scaler.load_state_dict(state["scaler"])
-        if self._sharded:
-            # ZeRO loads the step counts onto the CPU, but fused Adam reads them on the device
-            # (pytorch/pytorch#124133). It also keeps a second copy of the moments on the device,
-            # which no step uses.
-            for parameter, parameter_state in self._optimiser.optim.state.items():
-                parameter_state["step"] = parameter_state["step"].to(parameter.device)
-            self._optimiser.state.clear()
 
-    def _laid_out(self, moments: dict[int, dict[str, Tensor]]) -> dict[int, dict[str, Tensor]]:
-        """Copy each parameter's optimiser state into the memory layout of that parameter.
-
-        The fused optimiser assumes that they match, and a state saved on a GPU has a different
-        layout from one saved on a CPU.
-        """
-
-        def like(parameter: Tensor, value: Tensor) -> Tensor:
-            return (
-                torch.empty_like(parameter, device=value.device).copy_(value)
-                if value.dim()
-                else value
-            )
-
-        return {
-            index: {name: like(self._parameters[index], value) for name, value in tensors.items()}
-            for index, tensors in moments.items()
-        }
-
-    def _check(self, loss: Tensor, norm: Tensor, step: int) -> None:
+    def _check(self, loss: Tensor, norm: Tensor, step: int, rate: float) -> None:
         # The gradient norm is the same on every rank, so all ranks stop together. If only one rank
         # has an infinite loss, Ray stops the others. The loss needs a check of its own: differences
         # whose squares overflow give an infinite loss with a gradient of 0. With loss scaling an
@@ -266,19 +213,25 @@ class Learner:
             return
         raise VSRError(
             f"the loss is {loss.item():g} and its gradient {norm.item():g} at step {step} with the "
-            f"rate {rate(self.learning, self._iterations, step):g}: lower `rate` or set "
-            "`clip_gradients`."
+            f"rate {rate:g}: lower `rate` or set `clip_gradients`."
         )
 
     @torch.no_grad()
     def _update_average(self) -> None:
-        """Update the exponential moving average of the parameters, and copy the buffers."""
-        if self._average is None or self.learning.ema is None:
+        """Update the exponential moving average of the parameters, and copy the buffers.
+
+        A schedule-free optimiser trains other weights than it evaluates. Then the average is that
+        of its evaluation weights, or without `ema` a copy of them.
+        """
+        if self._average is None:
             return
-        averaged, current = (
-            [each for each in network.parameters() if each.is_floating_point() or each.is_complex()]
-            for network in (self._average, self.network)
-        )
-        get_ema_multi_avg_fn(self.learning.ema)(averaged, current, None)
+        averaged = _real_parameters(self._average)
+        current = _real_parameters(self.network)
+        with self._optimisation.evaluation_weights():
+            if self.learning.ema is None:
+                for copy, parameter in zip(averaged, current, strict=True):
+                    copy.copy_(parameter)
+            else:
+                get_ema_multi_avg_fn(self.learning.ema)(averaged, current, None)
         for name in self._saved_buffers:
             self._average.get_buffer(name).copy_(self.network.get_buffer(name))

@@ -8,6 +8,7 @@ because CUDA sums some gradients in no fixed order.
 
 from __future__ import annotations
 
+import random
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
@@ -23,6 +24,7 @@ from torch.nn.parallel import DistributedDataParallel
 from models import Network, checkpoints
 from models.common.registry import is_foreign
 from pipelines.monitoring import Images, Metrics
+from pipelines.own_code import OwnCodeError
 from pipelines.params import Precision, Schedule, Training
 from pipelines.restoring.compilation import compiler_errors
 from pipelines.restoring.speed import tensor_float
@@ -283,7 +285,7 @@ class _Updates:
                     prefix + name: value
                     for name, value in self._update(learner, step, iter(batches)).items()
                 }
-        except RuntimeError as error:
+        except (RuntimeError, OwnCodeError) as error:
             if is_out_of_memory(error):
                 raise TooLarge(self._largest) from error
             raise
@@ -355,11 +357,13 @@ def _has_passed(moment: float, group: distributed.ProcessGroup | None) -> bool:
 
 
 def _seed(seed: int, device: torch.device) -> None:
-    """Seed the CPU's generator, and CUDA's if it is in use, faster than `torch.manual_seed`.
+    """Seed the global generators of Python, NumPy and PyTorch, from which networks may draw.
 
-    That function takes two milliseconds, because it formats a traceback for every kind of device
-    that is not in use.
+    `torch.manual_seed` would take two milliseconds, because it formats a traceback for every kind
+    of device that is not in use.
     """
+    random.seed(seed)
+    np.random.seed(seed)
     torch.default_generator.manual_seed(seed)
     if device.type == "cuda":
         torch.cuda.manual_seed_all(seed)

@@ -5,7 +5,8 @@ The training's losses run forwards and backwards on one sample on the meta devic
 of kernels, the gaps between tensors or prefetched batches; `RESERVE` allows for these.
 
 The estimate is the sum of all weights with their gradients, Adam's moments and moving averages, and
-the peak of one sample at the recipe's largest scale. Validation is not counted.
+the peak of one sample at the recipe's largest scale. Validation is not counted. A user's loss
+counts like an L1 loss, and a user's optimiser like Adam.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from models.native import private_torch
 from pipelines import networks, params
 from pipelines.degradations.draw import scale_of
 from pipelines.params import Training
+from pipelines.params.optimisation import OwnLoss
 from pipelines.priors import kinds
 from pipelines.support.patching import replaced
 from pipelines.training import losses, objective
@@ -218,20 +220,24 @@ class _Restoration(Restoration):
     """A `Restoration` task on empty tensors, whose perceptual losses need no weights file."""
 
     def __init__(self, network: Network, training: Training) -> None:
-        others = [loss for loss in training.losses if not isinstance(loss, params.Perceptual)]
+        without_data = params.Perceptual | OwnLoss
+        others = [loss for loss in training.losses if not isinstance(loss, without_data)]
         super().__init__(
             network,
             training.model_copy(update={"losses": others, "compile": False}),
             Shapes(network, training),
         )
         for place, loss in enumerate(training.losses):
+            compare: Callable[[Tensor, Tensor], Tensor]
             if isinstance(loss, params.Perceptual):
                 compare = losses.Perceptual(loss.weights, None, loss.layers)
-                self._terms.append(
-                    objective.Term(
-                        f"perceptual{place}", loss.weight, loss.of or objective.RESTORED, compare
-                    )
-                )
+            elif isinstance(loss, OwnLoss):
+                compare = F.l1_loss  # a user's code may read values, which the meta device lacks
+            else:
+                continue
+            of = loss.of or objective.RESTORED
+            reference = getattr(loss, "reference", True)
+            self._terms.append(objective.Term(f"term{place}", 1, of, compare, False, reference))
 
 
 class _MetaTransfer(_Restoration, MetaTransfer):

@@ -20,7 +20,7 @@ from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.samplers import Source
-from pipelines.training.objective import RESTORED
+from pipelines.training.objective import RESTORED, float_outputs
 from pipelines.training.restoration import Restoration
 
 Weights = dict[str, Tensor]
@@ -62,9 +62,7 @@ class MetaTransfer(Restoration):
         """Return the loss terms of one task (1, ...), using weights adapted to its LR clip."""
         learn = Learn(self.network)
         outputs = functional_call(learn, self.adapted(learn, task), (task["lr"],))
-        return self.terms(
-            {name: output.float() for name, output in outputs.items()}, task, task["hr"]
-        )
+        return self.terms(float_outputs(outputs), task, task["hr"])
 
     def adapted(self, learn: Learn, task: Batch) -> Weights:
         """Run the inner loop of gradient descent on a task; return the new weights (Eqs. 5, 6)."""

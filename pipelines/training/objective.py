@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+import operator
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from torch import Tensor
@@ -10,8 +11,11 @@ from torch.nn import functional as F
 
 from models import Network
 from pipelines import params, weights
+from pipelines.own_code import returned
+from pipelines.params.optimisation import OwnLoss
 from pipelines.support.errors import VSRError, unknown
 from pipelines.training import losses
+from pipelines.training.own_loss import OwnLossFunction
 
 RESTORED = "restored"
 """The name of the restored frames in the outputs of `Network.learn`."""
@@ -22,7 +26,7 @@ class Term:
     """One weighted loss term, computed on the output named `of` of `Network.learn`.
 
     If `loss` is None, the output itself is the loss. `summed` marks losses that are a sum over the
-    batch instead of a mean.
+    batch instead of a mean. A loss without `reference` does not look at the ground truth.
     """
 
     name: str
@@ -30,6 +34,7 @@ class Term:
     of: str
     loss: Callable[[Tensor, Tensor], Tensor] | None
     summed: bool = False
+    reference: bool = True
 
     def value(self, outputs: dict[str, Tensor], truth: Tensor, middle: Tensor) -> Tensor:
         """Compute this term's weighted loss from the network's outputs and the ground truth.
@@ -40,15 +45,75 @@ class Term:
             middle: their middle frames (N, 3, H, W) if the network restores windows, else `truth`.
 
         Raises:
-            VSRError: the network has no output `of`.
+            VSRError: the network has no output `of`, or its shape does not fit the loss.
         """
-        if self.of not in outputs:
+        if self.of != RESTORED and self.of not in outputs:
             raise unknown("output of the network, for its losses,", self.of, outputs)
-        output = outputs[self.of]
+        output = restored_frames(outputs) if self.of == RESTORED else outputs[self.of]
         if self.loss is None:
-            return self.weight * output
+            if output.numel() != 1:
+                raise VSRError(
+                    f"the output `{self.of}` of the network's `learn` is {tuple(output.shape)}, "
+                    "but a loss is one number: return its mean."
+                )
+            return self.weight * output.reshape(())
+        if not self.reference:
+            return self.weight * self.loss(output, output)
         target = truth if output.dim() == truth.dim() else middle
+        self._check_shape(output, target)
         return self.weight * self.loss(output, reduced(target, output))
+
+    def _check_shape(self, output: Tensor, target: Tensor) -> None:
+        """Refuse an output that PyTorch would broadcast. Only a further output may be smaller."""
+        if self.of == RESTORED:
+            fits = output.shape == target.shape
+            remedy = "return frames of that shape"
+        else:
+            is_no_larger = all(map(operator.le, output.shape[-2:], target.shape[-2:]))
+            fits = output.shape[:-2] == target.shape[:-2] and is_no_larger
+            remedy = (
+                "return as many frames and channels, at most as large, or compute this loss in "
+                "`learn`"
+            )
+        if not fits:
+            raise VSRError(
+                f"the output `{self.of}` of the network's `learn` is {tuple(output.shape)}, but "
+                f"its ground truth is {tuple(target.shape)}: {remedy}."
+            )
+
+
+def float_outputs(result: object) -> dict[str, Tensor]:
+    """Return the result of `Network.learn` in float32.
+
+    Raises:
+        VSRError: it is not a dict of tensors.
+    """
+    if not isinstance(result, Mapping):
+        raise VSRError(
+            f"the network's `learn` returns {returned.describe(result)}: return a dict with "
+            f"`{RESTORED}`, the frames that `forward` returns, and any further outputs."
+        )
+    for name, output in result.items():
+        if not isinstance(output, Tensor):
+            raise VSRError(
+                f"the output `{name}` of the network's `learn` is {returned.describe(output)}: "
+                "return a tensor."
+            )
+    return {name: output.float() for name, output in result.items()}
+
+
+def restored_frames(outputs: Mapping[str, Tensor]) -> Tensor:
+    """Return the restored frames among the outputs of `Network.learn`.
+
+    Raises:
+        VSRError: they are missing.
+    """
+    if RESTORED not in outputs:
+        raise VSRError(
+            f"the network's `learn` returns only {', '.join(outputs) or 'an empty dict'}: add "
+            f"`{RESTORED}`, the frames that `forward` returns."
+        )
+    return outputs[RESTORED]
 
 
 def reduced(truth: Tensor, like: Tensor) -> Tensor:
@@ -75,22 +140,28 @@ def terms(chosen: Iterable[params.Loss], network: Network) -> list[Term]:
                 "frame_difference compares neighbouring frames and the network restores a single "
                 "one: remove it from `losses`."
             )
+        name = _name(loss)
+        taken = [term.name for term in built]
+        if name in taken:
+            if not isinstance(loss, OwnLoss):
+                raise VSRError(f"`losses` has {name} twice: remove one of them.")
+            name = f"{name}_{len(built) + 1}"  # the same code may have other options
+        if isinstance(loss, OwnLoss):
+            summed, reference = loss.is_summed, loss.reference
+        else:
+            summed, reference = getattr(loss, "reduction", "mean") == "sum", True
         of = loss.of or RESTORED
-        name = (
-            loss.kind
-            if of == RESTORED
-            else of
-            if isinstance(loss, params.NetworkLoss)
-            else f"{loss.kind}_{of}"
-        )
-        if any(term.name == name for term in built):
-            raise VSRError(f"`losses` has {name} twice: remove one of them.")
-        built.append(
-            Term(
-                name, loss.weight, of, _function(loss), getattr(loss, "reduction", "mean") == "sum"
-            )
-        )
+        built.append(Term(name, loss.weight, of, _function(loss), summed, reference))
     return built
+
+
+def _name(loss: params.Loss) -> str:
+    """The name of a loss in curves, e.g. `l1`, `l1_cleaned` or `FocalFrequencyLoss`."""
+    kind = loss.code_name if isinstance(loss, OwnLoss) else loss.kind
+    of = getattr(loss, "of", None) or RESTORED
+    if of == RESTORED:
+        return kind
+    return of if isinstance(loss, params.NetworkLoss) else f"{kind}_{of}"
 
 
 def backbones(chosen: Iterable[params.Loss]) -> dict[str, str]:
@@ -105,6 +176,8 @@ def backbones(chosen: Iterable[params.Loss]) -> dict[str, str]:
 
 def _function(loss: params.Loss) -> Callable[[Tensor, Tensor], Tensor] | None:
     match loss:
+        case OwnLoss():
+            return OwnLossFunction(loss)
         case params.Charbonnier():
             return lambda restored, truth: losses.charbonnier(restored, truth, loss.reduction)
         case params.Huber():

@@ -15,20 +15,19 @@ from torch import Tensor, nn
 
 from models import Network
 from models.common.interpolation import interpolate_frames
-from pipelines import networks
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.restoring.compilation import compile_parts
 from pipelines.support.errors import VSRError
 from pipelines.support.notes import Note, listed
 from pipelines.training import groups, objective, validation
+from pipelines.training.adversarial import Adversary
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
 from pipelines.training.loop import AUTOCAST
-from pipelines.training.losses import deceive, discriminate
-from pipelines.training.objective import RESTORED
+from pipelines.training.objective import RESTORED, float_outputs
 from pipelines.training.recompute import recompute
 
 DISCRIMINATOR = "discriminator"
@@ -56,15 +55,15 @@ class Restoration:
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
         self.views, short_clip_notes = _long_enough(network, training, source.views)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
+        self.notes += groups.unmatched(network, training)
         parts = {name: source.sha256 for name, source in network.frozen_sources.items()}
         self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)
-        self._adversarial = training.adversarial
-        if self._adversarial:
-            settings = self._adversarial.discriminator
-            torch.manual_seed(training.seed)
-            self._discriminator = networks.create(settings.network, **settings.options)
-            self.learners.append(Learner(DISCRIMINATOR, self._discriminator, settings))
+        self._adversary = None
+        if training.adversarial:
+            self._adversary = Adversary(training.adversarial, training.seed)
+            settings = training.adversarial.discriminator
+            self.learners.append(Learner(DISCRIMINATOR, self._adversary.discriminator, settings))
         if training.recompute:
             recompute(network)
         if training.compile:
@@ -75,28 +74,21 @@ class Restoration:
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         if learner == DISCRIMINATOR:
-            assert self._adversarial is not None
-            real = self._target(batch["hr"])
-            return discriminate(
-                self._adversarial.form, self._logits(batch[RESTORED]), self._logits(real)
-            )
+            assert self._adversary is not None
+            return self._adversary.discriminator_losses(batch[RESTORED], self._target(batch["hr"]))
         truth = batch.get(SHARPENED, batch["hr"])
         inputs = {name: batch[name] for name in self.network.priors} | self._size(truth)
         if self.network.needs_truth:
             inputs["truth"] = truth
         if LATENTS in batch:
             inputs[LATENTS] = batch[LATENTS]
-        outputs = {
-            name: output.float()
-            for name, output in self.network.learn(batch["lr"], **inputs).items()
-        }
+        outputs = float_outputs(self.network.learn(batch["lr"], **inputs))
         losses = self.terms(outputs, batch, truth)
-        if self._adversarial:
-            restored = outputs[RESTORED]
+        if self._adversary:
+            restored = objective.restored_frames(outputs)
             batch[RESTORED] = restored.detach()
-            losses["adversarial"] = self._adversarial.weight * deceive(
-                self._adversarial.form, self._logits(restored)
-            )
+            real = self._target(batch["hr"])
+            losses["adversarial"] = self._adversary.generator_loss(restored, real)
         return losses
 
     def terms(self, outputs: dict[str, Tensor], batch: Batch, truth: Tensor) -> dict[str, Tensor]:
@@ -203,10 +195,6 @@ class Restoration:
     def _size(self, hr: Tensor) -> dict[str, object]:
         """Return the keyword argument `size` for an any-scale network; empty for other networks."""
         return {"size": tuple(hr.shape[-2:])} if self.network.any_scale else {}
-
-    def _logits(self, frames: Tensor) -> Tensor:
-        """Return the discriminator's logits for frames (..., 3, H, W)."""
-        return self._discriminator(frames.flatten(0, -4)).float()
 
 
 def _check(network: Network, training: Training, source: Source) -> None:

@@ -1,6 +1,7 @@
-"""Learning rate schedules.
+"""The built-in learning-rate schedules: a cosine, with or without restarts, and a constant rate.
 
-The learning rate is a function of the step, so a resumed run needs no scheduler state.
+The learning rate is a function of the step, so a resumed run needs no scheduler state. A user's
+scheduler runs in `optimisation/own_schedule.py`.
 """
 
 from __future__ import annotations
@@ -11,29 +12,36 @@ from pipelines.params import Learning
 
 
 def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) -> float:
-    """Return the learning rate at `step` of `iterations`, following a cosine schedule.
+    """Return the learning rate at `step` of `iterations`, by the recipe's built-in schedule.
 
-    `factor` multiplies the recipe's peak learning rate, for a group of parameters.
+    `factor` multiplies the recipe's peak learning rate, for a group of parameters. It does not
+    multiply `final_rate`. A group whose peak is below `final_rate` stays at its peak.
 
-    One cosine spans all steps, or one each of `learning.periods`. The first step of a period has
-    its full weighted rate; in BasicSR's `CosineAnnealingRestartLR` that is the second step. As in
-    BasicSR, the weight applies to the difference from the final rate. `learning.warmup` scales the
-    first steps linearly.
+    One cosine spans all steps, or one each of `learning.periods`. A period's weight applies to the
+    difference from the final rate. The first step after a restart has the full weighted rate.
+    BasicSR's `CosineAnnealingRestartLR` takes that one step at the final rate, and all other steps
+    at the same rates as here.
 
     Source: Loshchilov and Hutter, "SGDR", ICLR 2017, Eq. 5.
     """
     highest = learning.rate * factor
-    final = learning.final_rate
-    warm = min(1.0, (step + 1) / (learning.warmup or 1))
+    warm = warmup_factor(learning, step)
+    if learning.schedule == "constant":
+        return warm * highest
+    assert learning.schedule is None and learning.final_rate is not None
+    final = min(learning.final_rate, highest)
     begin = 0
     for period in learning.periods or ():
         if step < begin + period.iterations:
-            return warm * (
-                final
-                + period.weight * (cosine(step - begin, period.iterations, highest, final) - final)
-            )
+            unweighted = cosine(step - begin, period.iterations, highest, final)
+            return warm * (final + period.weight * (unweighted - final))
         begin += period.iterations
     return warm * cosine(step, iterations, highest, final)
+
+
+def warmup_factor(learning: Learning, step: int) -> float:
+    """Return the factor on the learning rate, which rises linearly to 1 within `warmup` steps."""
+    return min(1.0, (step + 1) / (learning.warmup or 1))
 
 
 def cosine(step: int, iterations: int, rate: float, final_rate: float) -> float:

@@ -12,6 +12,7 @@ from itertools import islice
 import torch
 
 from models.common.threads import use_one_core
+from pipelines.own_code import OwnCodeError
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.prefetch import Uploads
@@ -48,6 +49,8 @@ def is_out_of_memory(error: BaseException) -> bool:
 
     This covers PyTorch's allocator and CUDA libraries, which report it only in their message.
     """
+    if isinstance(error, OwnCodeError) and error.__cause__ is not None:
+        return is_out_of_memory(error.__cause__)
     in_library = isinstance(error, RuntimeError) and any(
         words in str(error) for words in ("error: out of memory", "ALLOC_FAILED")
     )

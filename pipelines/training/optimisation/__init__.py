@@ -1,1 +1,10 @@
-"""The Muon optimiser, and the selection of the best weights of a training."""
+"""Turns gradients into new weights, and chooses the weights that a training keeps.
+
+Read `optimisers.py` first: it runs the built-in optimisers for a `Learner`.
+
+- `own_optimiser.py` and `own_schedule.py` run a user's optimiser and scheduler.
+- `capabilities.py` finds out what a user's optimiser can do, by trying it on a few numbers.
+- `muon.py` is a built-in optimiser that PyTorch lacks for convolutions.
+- `sharding.py` saves and loads the state of an optimiser that several workers share.
+- `selection.py` keeps the best weights by validation, and stops a training early.
+"""

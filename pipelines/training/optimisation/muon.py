@@ -28,12 +28,19 @@ class Muon(torch.optim.Optimizer):
     Args:
         betas: the decay of the momentum, and that of AdamW's second moment.
         weight_decay: decoupled, as in AdamW.
+        eps: added to the denominator of AdamW's update.
     """
 
     def __init__(
-        self, params: Any, betas: tuple[float, float], weight_decay: float, lr: float = 1e-3
+        self,
+        params: Any,
+        betas: tuple[float, float],
+        weight_decay: float,
+        lr: float = 1e-3,
+        eps: float = 1e-8,
     ) -> None:
         super().__init__(params, {"lr": lr, "betas": betas, "weight_decay": weight_decay})
+        self._eps = eps
 
     @torch.no_grad()
     def step(self, closure: None = None) -> None:  # type: ignore[override]
@@ -64,7 +71,7 @@ class Muon(torch.optim.Optimizer):
         variance = state["exp_avg_sq"].lerp_(gradient.square(), 1 - beta2) / (
             1 - beta2 ** state["step"]
         )
-        return momentum / (1 - beta1 ** state["step"]) / (variance.sqrt() + 1e-8)
+        return momentum / (1 - beta1 ** state["step"]) / (variance.sqrt() + self._eps)
 
 
 def orthogonalise(matrix: Tensor) -> Tensor:

@@ -1,8 +1,12 @@
-"""Collects the state of a sharded optimiser on rank 0."""
+"""Saves and loads the state of a sharded optimiser, a `ZeroRedundancyOptimizer`.
+
+A checkpoint holds the state of all parameters, so it fits any number of ranks.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import torch
@@ -10,30 +14,70 @@ from torch import Tensor, distributed
 
 
 def gather_state(optimiser: Any, parameters: Sequence[Tensor]) -> dict[str, Any] | None:
-    """The state dict of a `ZeroRedundancyOptimizer`, in host memory; None on all other ranks.
+    """Return the whole state dict on rank 0, in host memory; None on all other ranks.
 
     All ranks must call it. The optimiser's own `consolidate_state_dict` pickles each shard and
     converts it byte by byte, which takes minutes per GB.
     """
-    rank = distributed.get_rank()
-    own = {
-        (index, name): value
-        for index, parameter in enumerate(parameters)
-        for name, value in optimiser.optim.state.get(parameter, {}).items()
-    }
-    layouts: list[Any] = [None] * distributed.get_world_size()
-    distributed.all_gather_object(layouts, {key: (v.shape, v.dtype) for key, v in own.items()})
-    if rank:
-        for (index, _), value in own.items():
+    tensors: dict[tuple[int, str], Tensor] = {}
+    others: dict[tuple[int, str], Any] = {}
+    for index, parameter in enumerate(parameters):
+        for name, value in optimiser.optim.state.get(parameter, {}).items():
+            if isinstance(value, Tensor):
+                tensors[index, name] = value
+            else:  # a user's optimiser may keep numbers or lists
+                others[index, name] = _on_cpu(value)
+    own_layout = {key: (value.shape, value.dtype) for key, value in tensors.items()}
+    shards: list[Any] = [None] * distributed.get_world_size()
+    distributed.all_gather_object(shards, (own_layout, others))
+    if distributed.get_rank():
+        for (index, _), value in tensors.items():
             distributed.send(value.to(parameters[index].device).contiguous(), 0)
         return None
-    state: dict[int, dict[str, Tensor]] = {}
-    for source, layout in enumerate(layouts):
+    state: dict[int, dict[str, Any]] = {}
+    for source, (layout, other_values) in enumerate(shards):
         for (index, name), (shape, dtype) in layout.items():
             if source:
                 value = torch.empty(shape, dtype=dtype, device=parameters[index].device)
                 distributed.recv(value, source)
             else:
-                value = own[index, name]
+                value = tensors[index, name]
             state.setdefault(index, {})[name] = value.cpu()
+        for (index, name), value in other_values.items():
+            state.setdefault(index, {})[name] = value
     return torch.optim.Optimizer.state_dict(optimiser) | {"state": dict(sorted(state.items()))}
+
+
+def _on_cpu(value: Any) -> Any:
+    if isinstance(value, Tensor):
+        return value.cpu()
+    if isinstance(value, dict):
+        return {key: _on_cpu(item) for key, item in value.items()}
+    if isinstance(value, deque):
+        return deque(map(_on_cpu, value), value.maxlen)
+    return type(value)(map(_on_cpu, value)) if isinstance(value, list | tuple) else value
+
+
+def own_shard(
+    optimiser: Any, parameters: Sequence[Tensor], whole: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Cut a whole state dict down to that of this rank's inner optimiser, `optimiser.optim`."""
+    index_of = {id(parameter): index for index, parameter in enumerate(parameters)}
+    state = {}
+    groups = []
+    count = 0
+    for group, saved in zip(optimiser.optim.param_groups, whole["param_groups"], strict=True):
+        places = range(count, count + len(group["params"]))
+        for place, parameter in zip(places, group["params"], strict=True):
+            if index_of[id(parameter)] in whole["state"]:
+                state[place] = whole["state"][index_of[id(parameter)]]
+        groups.append({**saved, "params": list(places)})
+        count = places.stop
+    return {**whole, "state": state, "param_groups": groups}
+
+
+def adopt_settings(optimiser: Any) -> None:
+    """Copy the settings of the inner optimiser's groups to the outer one, which schedulers see."""
+    optimiser.defaults.update(optimiser.optim.defaults)
+    for outer, inner in zip(optimiser.param_groups, optimiser.optim.param_groups, strict=True):
+        outer.update({key: value for key, value in inner.items() if key != "params"})

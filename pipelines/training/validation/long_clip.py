@@ -110,10 +110,11 @@ def describe(loss: float) -> list[Note]:
 
 
 def _is_recurrent(network: Network) -> bool:
-    """Whether a frame may depend on all earlier ones. Diffusion models work in chunks instead."""
-    return not (
-        network.window
-        or (network.lookahead and not isinstance(network, ChunkedNetwork))
-        or network.needs_truth
-        or isinstance(network, FramewiseNetwork)
-    )
+    """Whether a restored frame may depend on all earlier ones."""
+    if network.window or isinstance(network, FramewiseNetwork):
+        return False
+    if is_foreign(network):
+        return True  # nothing that it declares rules out a state
+    if network.needs_truth:
+        return False  # of our networks, these are the diffusion models, which work in chunks
+    return not network.lookahead or isinstance(network, ChunkedNetwork)

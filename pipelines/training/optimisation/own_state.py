@@ -1,0 +1,104 @@
+"""Converts the state of a user's optimiser to plain data and back.
+
+Checkpoints are read with `weights_only=True`, so they hold no code and no pickled objects.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from enum import IntEnum, StrEnum
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from pipelines.training.optimisation.optimisers import in_layout_of
+
+ATTRIBUTES = "vsr_attributes"
+"""The key for the numbers that an optimiser keeps on itself, outside its state dict."""
+
+_DEQUE = "vsr_deque"
+_SIMPLE = (type(None), bool, int, float, complex, str, torch.dtype, torch.device)
+
+
+class NotPlain(TypeError):
+    """A state holds an object that a checkpoint cannot. The argument is the name of its class."""
+
+
+def plain(value: Any) -> Any:
+    """Return a nested state that consists only of tensors, numbers, texts and plain containers.
+
+    Raises:
+        NotPlain: it holds another kind of object.
+    """
+    if isinstance(value, Tensor):
+        return value.detach()
+    if type(value) in _SIMPLE or isinstance(value, torch.Size):
+        return value
+    if isinstance(value, IntEnum | StrEnum):
+        return value.value
+    if isinstance(value, np.generic):
+        return value.item()
+    if isinstance(value, Mapping):
+        return {plain(key): plain(item) for key, item in value.items()}
+    if isinstance(value, deque):
+        return {_DEQUE: plain(list(value)), "maxlen": value.maxlen}
+    if type(value) in (list, tuple):
+        return type(value)(map(plain, value))
+    raise NotPlain(type(value).__name__)
+
+
+def revived(value: Any) -> Any:
+    """Undo `plain`. Tensors are copied, since those of a checkpoint are mapped from its file."""
+    if isinstance(value, Tensor):
+        return value.clone()
+    if isinstance(value, dict) and _DEQUE in value:
+        return deque(revived(value[_DEQUE]), value["maxlen"])
+    if isinstance(value, dict):
+        return {key: revived(item) for key, item in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(map(revived, value))
+    return value
+
+
+def attributes(optimiser: Any) -> dict[str, Any]:
+    """Return the numbers among an optimiser's attributes, such as a counter of steps."""
+    numbers = {}
+    for name, value in vars(optimiser).items():
+        if type(value) in (bool, int, float) and not name.startswith("_opt_"):
+            numbers[name] = value
+    return numbers
+
+
+def save(optimiser: Any) -> dict[str, Any]:
+    """Return the state of an optimiser as plain data. Raises like `plain`."""
+    return plain(optimiser.state_dict()) | {ATTRIBUTES: attributes(optimiser)}
+
+
+def load(optimiser: Any, saved: Mapping[str, Any]) -> None:
+    """Load what `save` returned."""
+    state = revived(dict(saved))
+    vars(optimiser).update(state.pop(ATTRIBUTES))
+    parameters = [each for group in optimiser.param_groups for each in group["params"]]
+    if not has_standard_form(state):
+        optimiser.load_state_dict(state)
+        return
+    state["state"] = in_layout_of(parameters, state["state"])
+    optimiser.load_state_dict(state)
+    # PyTorch rebuilds every iterable that it loads, which drops a deque's limit and garbles a text.
+    for index, values in state["state"].items():
+        loaded = optimiser.state[parameters[index]]
+        for name, value in values.items():
+            if isinstance(value, deque):
+                loaded[name] = deque(loaded[name], value.maxlen)
+            elif isinstance(value, str):
+                loaded[name] = value
+
+
+def has_standard_form(state: Mapping[str, Any]) -> bool:
+    """Whether a state dict has only PyTorch's two keys, with all state stored per parameter."""
+    if state.keys() != {"state", "param_groups"}:
+        return False
+    return all(isinstance(index, int) for index in state["state"])

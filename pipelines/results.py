@@ -20,7 +20,8 @@ from __future__ import annotations
 
 import json
 import urllib.parse
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
 
@@ -184,6 +185,40 @@ class Result(Restored):
         """The scores under the lead protocol. The method must be applicable."""
         assert self.lead_protocol is not None
         return self.protocols[self.lead_protocol]
+
+    def gaps(self, protocol: str) -> dict[str, str]:
+        """The metrics that have no value on some frames under a protocol, each with its `gap_note`.
+
+        The stored mean of such a metric is over the other frames.
+        """
+        found = {}
+        for note in self.notes:
+            metric, is_gap, _ = note.partition(_GAP.format(protocol=protocol))
+            if is_gap:
+                found[metric] = note
+        return found
+
+    def complete_metrics(self, protocol: str) -> dict[str, float]:
+        """The means under a protocol that cover all of its frames; none if the result is `partial`.
+
+        Only these may go where they are compared without their notes, as in DVC's experiments.
+        """
+        if self.partial:
+            return {}
+        gaps = self.gaps(protocol)
+        means = self.protocols[protocol].metrics
+        return {metric: mean for metric, mean in means.items() if metric not in gaps}
+
+
+_GAP = " ({protocol}) leaves out "
+
+
+def gap_note(metric: str, protocol: str, missing: int, frames: int, reason: str) -> str:
+    """The note of a result whose metric has no value on `missing` of its `frames` frames.
+
+    `Result.gaps` recognises these notes, also in the results of earlier releases.
+    """
+    return f"{metric}{_GAP.format(protocol=protocol)}{missing} of {frames} frames: {reason}"
 
 
 class Cost(Record):
@@ -393,8 +428,84 @@ def load(results: Path) -> list[Cell]:
 
 
 def current(cells: Iterable[Cell]) -> list[Cell]:
-    """The results that are not marked as outdated. Only these may be ranked or judged."""
-    return [cell for cell in cells if not cell.outdated]
+    """The results that may be ranked or judged: those that are not outdated, `on_same_frames`."""
+    return on_same_frames([cell for cell in cells if not cell.outdated])
+
+
+def on_same_frames(cells: Sequence[Cell]) -> list[Cell]:
+    """Return the results in the same order, without the means that would compare unlike frames.
+
+    A metric may have no value on a frame, as a correlation on a black one. A mean over the other
+    frames would reward the method that ruined its hardest clip. So a method keeps its mean, and its
+    value of a clip, only if it has a value on every frame on which another method has one.
+    Otherwise `skipped` gives the reason. Frames that no method has a value on harm none.
+
+    Outdated and `partial` results are never ranked, and are returned as they are.
+    """
+    indices_by_pair = defaultdict(list)
+    for index, cell in enumerate(cells):
+        if cell.applicable and not cell.outdated and not cell.partial:
+            indices_by_pair[cell.corpus, cell.degradation].append(index)
+    comparable = list(cells)
+    for indices in indices_by_pair.values():
+        rivals = [cells[index] for index in indices]
+        for index in indices:
+            for protocol in cells[index].protocols:
+                for metric in cells[index].gaps(protocol):
+                    comparable[index] = _withheld(comparable[index], rivals, protocol, metric)
+    return comparable
+
+
+def _withheld(cell: Cell, rivals: Sequence[Cell], protocol: str, metric: str) -> Cell:
+    """Remove a metric's mean, and its values of clips, where a rival has values on more frames."""
+    scores = cell.protocols[protocol]
+    if metric in scores.skipped:
+        return cell
+    own_frames = _frames_with_value(cell, protocol, metric)
+    lacking: set[tuple[str, int]] = set()
+    ahead = []
+    for rival in rivals:
+        if protocol not in rival.protocols or metric not in rival.protocols[protocol].metrics:
+            continue
+        rival_frames = _frames_with_value(rival, protocol, metric)
+        if rival_frames:
+            has_more = not rival_frames <= own_frames
+        else:  # a metric of the whole set, such as FID: only the notes tell what it left out
+            has_more = rival.gaps(protocol).get(metric) != cell.gaps(protocol)[metric]
+        if has_more:
+            lacking |= rival_frames - own_frames
+            ahead.append(rival.method)
+    if not ahead:
+        return cell
+
+    def without_metric(values: Mapping[str, float]) -> dict[str, float]:
+        return {name: value for name, value in values.items() if name != metric}
+
+    clips = dict(scores.clips)
+    for name in {clip for clip, _ in lacking} & clips.keys():
+        clips[name] = clips[name].model_copy(
+            update={"metrics": without_metric(clips[name].metrics)}
+        )
+    reason = f"{cell.method} has no value on some frames on which {ahead[0]} has one"
+    scores = scores.model_copy(
+        update={
+            "metrics": without_metric(scores.metrics),
+            "skipped": scores.skipped | {metric: reason},
+            "clips": clips,
+        }
+    )
+    return cell.model_copy(update={"protocols": cell.protocols | {protocol: scores}})
+
+
+def _frames_with_value(cell: Cell, protocol: str, metric: str) -> set[tuple[str, int]]:
+    """The (clip, frame) of each value that entered a result's mean; see `WHOLE_CLIP`."""
+    clips = [
+        name for name, clip in cell.protocols[protocol].clips.items() if metric in clip.metrics
+    ]
+    rows = cell.frames()
+    # A metric that failed in the middle of a clip has rows of that clip, but no value for it.
+    rows = rows[(rows.protocol == protocol) & (rows.metric == metric) & rows["clip"].isin(clips)]
+    return set(zip(rows["clip"], rows["frame"], strict=True))
 
 
 def _named_cells(file: Path) -> set[tuple[str, ...]]:

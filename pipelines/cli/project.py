@@ -143,9 +143,8 @@ def repro(
     if not dry and not ledger.is_trial() and (not targets or {*targets} & {*loaded.tested, REPORT}):
         print()
         whole = not targets and not skip_missing  # then DVC has just compared every stage
-        _show_answers(
-            loaded, results.load(root / "results") if whole else _current(loaded, root), root
-        )
+        cells = results.current(results.load(root / "results")) if whole else _current(loaded, root)
+        _show_answers(loaded, cells, root)
         print("Tables:  vsr report")
 
 

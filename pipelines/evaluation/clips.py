@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -25,7 +26,7 @@ from pipelines.evaluation.score import (
     summarise,
 )
 from pipelines.metrics import get as registered
-from pipelines.results import VIDEO, Restored, Result, Scores
+from pipelines.results import VIDEO, Restored, Result, Scores, gap_note
 from pipelines.support.errors import VSRError, unknown
 from pipelines.video.images import encode_png
 
@@ -302,13 +303,11 @@ def combine(
 def _left_out(scores: Sequence[ClipScore], means: Mapping[str, Scores]) -> Iterator[str]:
     """Yield a note for each metric that failed on some frames, with their count and first error."""
     for protocol, mean in means.items():
-        clip_scores = sorted(
-            (score for score in scores if score.protocol == protocol), key=lambda score: score.clip
-        )
-        for name in dict.fromkeys(name for score in clip_scores for name in score.left_out):
-            parts = [score.left_out[name] for score in clip_scores if name in score.left_out]
-            count = sum(part.frames for part in parts)
-            yield (
-                f"{name} ({protocol}) leaves out {count} of {mean.frames} frames: "
-                f"{parts[0].reason.rstrip('.')}"
-            )
+        by_metric = defaultdict(list)
+        for score in sorted(scores, key=lambda score: score.clip):
+            if score.protocol == protocol:
+                for metric, left_out in score.left_out.items():
+                    by_metric[metric].append(left_out)
+        for metric, parts in by_metric.items():
+            missing = sum(part.frames for part in parts)
+            yield gap_note(metric, protocol, missing, mean.frames, parts[0].reason.rstrip("."))

@@ -20,6 +20,16 @@ MAX_SHOWN = 20
 _MISSING = ("missing", "union_tag_not_found")
 """pydantic's types of error for a missing key; the second is for a key such as `op` or `kind`."""
 
+_OWN_CODE = {
+    "op": 'A step of your own is {op: own, code: "networks/FILE.py:FUNCTION", takes: frame}; see '
+    "docs/degradations.md.",
+    "backend": 'A prior of your own is {backend: own, code: "networks/FILE.py:FUNCTION", takes: '
+    "frame}; see docs/priors.md.",
+    "kind": 'A loss of your own is {kind: own, code: "networks/FILE.py:FUNCTION", takes: frame, '
+    "weight: 1}; see docs/training.md.",
+}
+"""By the key that selects a kind of entry, how to name your own code in place of an unknown kind."""
+
 
 def most_important(error: ValidationError) -> ErrorDetails:
     """Return the pydantic validation error that should be reported first.
@@ -111,7 +121,9 @@ def sentence(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDetails]
     where = ".".join(keys)
     if fault["type"] == "union_tag_invalid":
         known = [tag.strip().strip("'") for tag in str(fault["ctx"]["expected_tags"]).split(",")]
-        return f"{where}: {unknown(_tag_key(fault), fault['ctx']['tag'], known)}"
+        key = _tag_key(fault)
+        advice = _OWN_CODE.get(key, "") if "own" in known else ""
+        return f"{where}: {unknown(key, fault['ctx']['tag'], known)} {advice}".rstrip()
     message = fault["msg"].removeprefix("Value error, ")
     return f"{where!r} is {fault['input']!r}: {message[0].lower()}{message[1:]}."
 

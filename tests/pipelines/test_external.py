@@ -270,10 +270,8 @@ def test_pairs_results_and_a_command_in_one_table(tmp_path):
         "scored on 8 of 12 frames, the middle ones" in report
         and "common centre, e.g. 64x40 for 64x48" in report
     )
-    assert (
-        r"theirs$^\dagger$ & -- & \textbf{"
-        in (tmp_path / "report" / "latex" / "all.tex").read_text()
-    )
+    table = (tmp_path / "report" / "latex" / "all.tex").read_text()
+    assert rf"theirs$^\dagger$ & -- & {np.mean(expected):.2f} " in table  # shown, but not ranked
     assert "Everything is up to date" in project.run("vsr", "repro")
 
     guide = tmp_path / inputs.GUIDES / "theirs" / "mine" / "given.json"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import textwrap
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean
@@ -13,9 +13,8 @@ from rich.text import Text
 
 from pipelines.params import Params
 from pipelines.report.analysis import facts, tables, titles
-from pipelines.report.analysis.overview import difference
+from pipelines.report.analysis.overview import by_clip, difference
 from pipelines.report.analysis.statistics import (
-    LEVEL,
     MOST,
     Difference,
     Spread,
@@ -24,7 +23,6 @@ from pipelines.report.analysis.statistics import (
 )
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
-from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.results import Cell, Scores
 from pipelines.support.notes import briefly as briefly
 
@@ -184,8 +182,10 @@ class Answer:
                 continue
             if count := clips_to_decide(loss, self.margin):
                 needed = f"About {count} clips instead of {loss.clips}"
+            elif loss.clips == 1:
+                needed = "More clips"
             else:
-                needed = "More clips" if loss.clips == 1 else f"Only over {MOST:,} clips"
+                needed = f"Only a test on more than {MOST:,} clips"
             return (
                 f"{needed} would show whether the faster {contender.label} is within "
                 f"{self._amount(self.margin)} of the best."
@@ -225,17 +225,8 @@ def answers(
         bicubic = {cell.method for cell in cells if cell.network == "bicubic"}
         reference = next((method for method in methods if method in bicubic), methods[0])
     for pair in pairs:
-        scored = next(
-            (
-                results
-                for protocol, results in tables.scored(pair, methods, cells)
-                if protocol == pair.protocol
-            ),
-            [],
-        )
-        entries = _one_per_method(
-            [entry for entry in scored if metric in entry[1].metrics], metric, replicates
-        )
+        scored = dict(tables.scored(pair, methods, cells)).get(pair.protocol, [])
+        entries = _one_per_method(scored, metric, replicates)
         if len(entries) < 2 or head.higher is None:
             continue
         reference_group = next(
@@ -264,38 +255,41 @@ def answers(
 def _one_per_method(
     results: Sequence[tuple[Cell, Scores]], metric: str, replicates: Mapping[str, Sequence[str]]
 ) -> list[tuple[Cell, Scores, Spread | None]]:
-    """Merge results that differ only in their seed into one, with their mean and spread."""
-    group_of = {name: first for first, names in replicates.items() for name in names}
-    groups: dict[str, list[tuple[Cell, Scores]]] = {}
+    """The results that compete in a metric, with those that differ only in their seed merged.
+
+    A merged result has the means over its seeds, and their spread. A method is left out if it was
+    scored on a part of the frames, or if any of its seeds lacks the metric.
+    """
+    first_of_group = {}
+    for first, names in replicates.items():
+        first_of_group |= dict.fromkeys(names, first)
+    groups = defaultdict(list)
     for cell, scores in results:
-        groups.setdefault(group_of.get(cell.method, cell.method), []).append((cell, scores))
+        groups[first_of_group.get(cell.method, cell.method)].append((cell, scores))
     merged: list[tuple[Cell, Scores, Spread | None]] = []
     for group in groups.values():
-        cell, first = group[0]
-        if len(group) == 1:
-            merged.append((cell, first, None))
+        cell, first_scores = group[0]
+        seeds = [scores for _, scores in group]
+        if cell.partial or not all(metric in scores.metrics for scores in seeds):
             continue
-        clip_means = {}
-        for clip, clip_scores in first.clips.items():
-            values = [
-                scores.clips[clip].metrics.get(metric)
-                for _, scores in group
-                if clip in scores.clips
-            ]
-            known = [value for value in values if value is not None]
-            if len(known) == len(group):
-                clip_means[clip] = clip_scores.model_copy(
-                    update={"metrics": {metric: fmean(known)}}
-                )
-        seeds = spread(scores.metrics[metric] for _, scores in group)
-        merged.append(
-            (
-                cell,
-                first.model_copy(update={"metrics": {metric: seeds.mean}, "clips": clip_means}),
-                seeds,
-            )
-        )
+        if len(seeds) == 1:
+            merged.append((cell, first_scores, None))
+        else:
+            merged.append((cell, *_mean_over_seeds(seeds, metric)))
     return merged
+
+
+def _mean_over_seeds(seeds: Sequence[Scores], metric: str) -> tuple[Scores, Spread]:
+    """Average one metric over the seeds, on the whole set and on each clip that all of them have."""
+    values_by_seed = [by_clip(scores, metric) for scores in seeds]
+    clips = {}
+    for clip, clip_scores in seeds[0].clips.items():
+        if all(clip in values for values in values_by_seed):
+            mean = fmean(values[clip] for values in values_by_seed)
+            clips[clip] = clip_scores.model_copy(update={"metrics": {metric: mean}})
+    over_seeds = spread(scores.metrics[metric] for scores in seeds)
+    means = seeds[0].model_copy(update={"metrics": {metric: over_seeds.mean}, "clips": clips})
+    return means, over_seeds
 
 
 def _from(other: Scores | None, scores: Scores, metric: Heading) -> Difference | None:
@@ -416,6 +410,24 @@ def _with_unit(metric: Heading, text: str) -> str:
     return f"{text} {metric.unit}" if metric.unit else f"{metric.label} {text}"
 
 
+def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
+    """A sentence for each result that a ranking leaves out because it lacks some frames."""
+    sentences = []
+    for cell in cells:
+        if not cell.applicable or cell.method not in params.tested:
+            continue
+        where = f"on {cell.corpus} · {cell.degradation}"
+        if cell.partial:
+            sentences.append(
+                f"{cell.method} is not ranked {where}: it was scored on a part of the frames."
+            )
+        for metric in cell.gaps(str(cell.lead_protocol)):
+            if metric in cell.lead.skipped:
+                label, reason = tables.heading(metric).label, cell.lead.skipped[metric]
+                sentences.append(f"{cell.method} is not ranked by {label} {where}: {reason}.")
+    return sentences
+
+
 def not_run(params: Params, cells: Iterable[Cell]) -> list[str]:
     """The methods of params.yaml without any result."""
     with_results = {cell.method for cell in cells}
@@ -428,103 +440,13 @@ def missing(params: Params, cells: Iterable[Cell]) -> str:
     if not names:
         return ""
     subject = f"{len(names)} methods" if len(names) > 1 else f"the method {names[0]}"
-    return f"Not run: {subject} of params.yaml (vsr repro runs all of them, vsr repro METHOD one)."
+    return (
+        f"Not run: {subject} of params.yaml. To run {'them' if len(names) > 1 else 'it'}: vsr repro"
+    )
 
 
 def terminal(found: Sequence[Answer], width: int) -> Group | Text:
-    """Render rankings as a table for a terminal of the given width.
+    """Render rankings for a terminal; see `render.rankings.terminal`."""
+    from pipelines.report.render import rankings  # it imports this module
 
-    Each test pair shows its best method, and below it the runner-up and any others whose difference
-    from the best is not significant.
-    """
-    if not found:
-        return Text("No test pair has results of two methods yet.")
-    corpora = {ranking.pair.corpus for ranking in found}
-    first = found[0]
-    costs = [
-        (
-            "per frame",
-            lambda cell: facts.duration(cell.timing.seconds_per_frame) if cell.timing else "–",
-        )
-    ]
-    if width >= 120:
-        costs += [
-            ("delay", lambda cell: facts.duration(cell.timing.delay) if cell.timing else "–"),
-            ("GMAC", lambda cell: facts.human(cell.cost.gmacs) if cell.cost else "–"),
-            ("parameters", lambda cell: f"{cell.cost.parameters:,}" if cell.cost else "–"),
-        ]
-    metric = " ".join(filter(None, (first.metric.label, first.metric.unit)))
-    headings = ["", "best, runner-up", metric, f"over {first.reference}", *dict(costs)]
-    table = terminal_table(headings, figures=range(2, len(headings)))
-    for ranking in found:
-        label = ranking.pair.degradation if len(corpora) == 1 else ranking.pair.label
-        for place, contender in enumerate((ranking.best, ranking.second)):
-            head = (
-                label
-                if place == 0
-                else "  not significant"
-                if contender.method in ranking.level
-                else "  significant"
-            )
-            table.add_row(
-                Text(head, style="" if place == 0 else "dim"),
-                Text(contender.label, style="bold" if place == 0 else ""),
-                ranking.metric.write(contender.value),
-                gained(ranking.metric, contender.gain) if contender.gain else "",
-                *(write(contender.cell) for _, write in costs),
-            )
-        if others := [method for method in ranking.level if method != ranking.second.method]:
-            table.add_row(
-                Text("  not significant", style="dim"),
-                others[0] if len(others) == 1 else f"{len(others)} others",
-            )
-        if (chosen := ranking.recommended) is not ranking.best:
-            table.add_row(
-                Text("  recommended", style="bold"),
-                Text(chosen.label, style="bold"),
-                ranking.metric.write(chosen.value),
-                gained(ranking.metric, chosen.gain) if chosen.gain else "",
-                *(write(chosen.cell) for _, write in costs),
-            )
-    machines = sorted(
-        {timing.setting(passes=False) for each in found if (timing := each.best.cell.timing)}
-    )
-    legend = (
-        f"±: {LEVEL:.0%} confidence interval over the clips. Significant: "
-        "the lead of the best method."
-    )
-    legend += (
-        f" Per frame: time with priors and adaptation, on {'; '.join(machines)}."
-        if machines
-        else ""
-    )
-    if any(ranking.advice() or ranking.undecided() for ranking in found):
-        legend += f" {first.rule}"
-    undecided = [f"{each.pair.label}: {text}" for each in found if (text := each.undecided())]
-    titled = {
-        entry.label: entry.title
-        for ranking in found
-        for entry in (ranking.best, ranking.second)
-        if entry.title
-    }
-    caveats = dict.fromkeys(
-        f"{entry.label} is {caveat}."
-        for ranking in found
-        for entry in (ranking.best, ranking.second)
-        for caveat in tables.caveats_of(entry.cell)
-    )
-    corpus = f" on {corpora.pop()}" if len(corpora) == 1 else ""
-    names = "; ".join(f"{key}: {title}" for key, title in titled.items())
-    # Only the legend follows the table, which so stays on the last screen.
-    notes = [
-        Text(line)
-        for text in (names, " ".join(caveats), *undecided[:1])
-        for line in textwrap.wrap(text, width)
-    ]
-    return Group(
-        *notes,
-        *[Text()] * bool(notes),
-        Text(f"Which method is best{corpus}", style="bold"),
-        table,
-        *map(Text, textwrap.wrap(legend, width)),
-    )
+    return rankings.terminal(found, width)

@@ -277,8 +277,10 @@ def _by_clip(
             raise _Incomplete(f"{where} is {missing}")
         scores = cell.protocols[protocol]
         found = overview.by_clip(scores, claim.metric)
+        reason = scores.skipped.get(claim.metric)
+        if found and reason:  # see `results.on_same_frames`
+            raise _Incomplete(f"{where} has no mean of {claim.metric}, as {reason}")
         if not found:
-            reason = scores.skipped.get(claim.metric)
             raise _Incomplete(
                 f"{where} has no {claim.metric} of single clips{f' ({reason})' if reason else ''}"
             )

@@ -29,8 +29,8 @@ from pipelines.support.spreadsheets import as_text
 class Value:
     """A method's value of one metric, and its difference from the reference method.
 
-    `difference` is taken over the common clips; it is None for the reference itself and for
-    set-level metrics. `why` explains a missing value.
+    `difference` is taken over the common clips; it is None for the reference itself, for
+    set-level metrics, and if either result is `partial`. `why` explains a missing value.
     """
 
     value: float | None
@@ -75,7 +75,7 @@ def compare(
 
     Args:
         params: params.yaml, which names the methods and the pairs.
-        cells: the results.
+        cells: the results, from `results.current`.
         methods: experiments and baselines; the first is the reference.
         metrics: names of metrics.
         corpora, degradations: the pairs to compare on; all tested ones if empty.
@@ -177,9 +177,10 @@ def _row(
     if cell is None or missing:
         return Standing(method, cell, (), missing)
     scores = cell.protocols[pair.protocol]
-    reference_scores = (
-        reference.protocols.get(pair.protocol) if reference and reference is not cell else None
-    )
+    reference_scores = None
+    # A difference from a result on a part of the frames would compare unlike frames.
+    if reference and reference is not cell and not (reference.partial or cell.partial):
+        reference_scores = reference.protocols.get(pair.protocol)
     if reference and reference_scores and not scores.clips.keys() & reference_scores.clips.keys():
         raise VSRError(
             f"{method} and {reference.method} have no common clip on {pair.label}: "

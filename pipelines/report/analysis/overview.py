@@ -43,7 +43,7 @@ def overviews(
 ) -> list[Overview]:
     """Build a table of all metrics on a test pair for each protocol, the pair's own first.
 
-    The first scored method is the reference.
+    The reference is the first method that was scored on whole clips.
 
     Args:
         pair: the test pair.
@@ -67,18 +67,19 @@ def _overview(
         for name in (*method_scores.metrics, *method_scores.skipped)
     )
     notes: list[str] = []
+    unranked = tables.partial_among(cell for cell, _ in results)
+    ranked = tables.rank_scores(scores, metrics, unranked)
+    competing = [(cell, method_scores) for cell, method_scores in results if not cell.partial]
+    reference, reference_scores = competing[0] if len(competing) > 1 else (None, None)
     rows = []
-    for (cell, method_scores), entries in zip(
-        results, tables.rank_scores(scores, metrics), strict=True
-    ):
+    for (cell, method_scores), entries in zip(results, ranked, strict=True):
         explained = tables.explained(entries, method_scores, notes)
-        if method_scores is not scores[0]:
+        if reference_scores and cell is not reference and not cell.partial:
             explained = tuple(
-                replace(entry, difference=difference(method_scores, scores[0], entry.metric))
+                replace(entry, difference=difference(method_scores, reference_scores, entry.metric))
                 for entry in explained
             )
         rows.append(Row(cell.method, "", (Place(explained),)))
-    reference = results[0][0].method if len(results) > 1 else None
     seeds = [
         (name, over_seeds([cell for cell, _ in results if cell.method in group], pair.protocol))
         for name, group in replicates.items()
@@ -88,15 +89,18 @@ def _overview(
         for name, spreads in seeds
         if any(spread.n > 1 for spread in spreads.values())
     ]
-    return Overview(pair, reference, metrics, tuple(rows), tuple(notes), tuple(repeated))
+    reference_name = reference.method if reference else None
+    return Overview(pair, reference_name, metrics, tuple(rows), tuple(notes), tuple(repeated))
 
 
 def difference(one: Scores, reference: Scores, metric: Heading) -> Difference | None:
     """Return the paired difference `one` minus `reference` in a metric, over their common clips.
 
-    It is None if the metric's direction is unknown, or if no common clip has a value, as for
-    set-level metrics.
+    It is None if the metric's direction is unknown, if either side has no mean, or if no common
+    clip has a value, as for set-level metrics.
     """
+    if metric.name not in one.metrics or metric.name not in reference.metrics:
+        return None
     ours, others = by_clip(one, metric.name), by_clip(reference, metric.name)
     if metric.higher is None or not ours.keys() & others.keys():
         return None

@@ -14,6 +14,20 @@ from pipelines.support.notes import counted
 _ROLES = {"losses": "loss", "augment": "augmentation", "degradation": "degradation step"}
 """What the code under a key of a training is, if the key itself does not say so."""
 
+_EFFECTS = {
+    "anisotropic": ("random blur", "downscaling"),
+    "bicubic": ("bicubic downscaling",),
+    "fit": ("downscaling",),
+    "gaussian": ("Gaussian blur", "downscaling"),
+    "gaussian_noise": ("noise",),
+    "poisson_noise": ("noise",),
+    "resize": ("resizing",),
+    "sharpen": ("sharpening",),
+    "temporal": ("dropped frames",),
+    **dict.fromkeys(("av1", "jpeg", "mpeg2", "mpeg4", "vp9", "x264", "x265"), ("compression",)),
+}
+"""What each step does, in a word or two. The others are called by their `op`."""
+
 
 @dataclass(frozen=True)
 class Item:
@@ -53,6 +67,23 @@ def one_line(steps: Sequence[Step]) -> str:
         else:
             texts.append(_plain_step(step))
     return ", then ".join(texts)
+
+
+def gist(steps: Sequence[Step]) -> str:
+    """Say in a few words what a degradation does: `bicubic downscaling, compression`."""
+    return ", ".join(dict.fromkeys(_effects(steps)))
+
+
+def _effects(steps: Sequence[Step]) -> Iterator[str]:
+    """Yield the `_EFFECTS` of all steps, including those inside a choice."""
+    for step in steps:
+        if isinstance(step, Choice):
+            for option in step.of:
+                yield from _effects(option.steps)
+        elif isinstance(step, OwnCode):
+            yield step.code
+        else:
+            yield from _EFFECTS.get(step.op, (step.op,))
 
 
 def _plain_step(step: Step) -> str:

@@ -209,7 +209,9 @@ def replicates(params: Params) -> dict[str, tuple[str, ...]]:
 
 
 def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:
-    """The spread over seeds of each metric on a test pair.
+    """The spread over seeds of each metric on a test pair that all seeds have a mean of.
+
+    A seed may lack a mean because it ruined a clip. The other seeds would then flatter the method.
 
     Args:
         cells: results of `replicates` on one pair; those without scores by the protocol are
@@ -221,5 +223,8 @@ def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:
         for cell in cells
         if cell.applicable and protocol in cell.protocols
     ]
-    names = dict.fromkeys(name for score in scores for name in score)
-    return {name: spread(score[name] for score in scores if name in score) for name in names}
+    spreads = {}
+    for name in scores[0] if scores else ():
+        if all(name in score for score in scores):
+            spreads[name] = spread(score[name] for score in scores)
+    return spreads

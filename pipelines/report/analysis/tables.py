@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Literal
 
@@ -67,7 +67,7 @@ def heading(name: str) -> Heading:
     return Heading(name, metric.label, metric.unit, metric.decimals, metric.higher_is_better)
 
 
-PARTIAL = "scored on a part of the frames"
+PARTIAL = "scored on a part of the frames, and so not ranked"
 
 
 @dataclass(frozen=True)
@@ -313,7 +313,9 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
         for column, pair in zip(columns, pairs, strict=True)
     ]
     ranked = [
-        rank_scores([_scores(cell, pair.protocol) for cell in column], metrics)
+        rank_scores(
+            [_scores(cell, pair.protocol) for cell in column], metrics, partial_among(column)
+        )
         for column, pair in zip(columns, pairs, strict=True)
     ]
     rows = []
@@ -398,23 +400,26 @@ def missing(params: Params, pair: Pair, cells: Sequence[Cell]) -> str:
 
 
 def rank_scores(
-    scores: Sequence[ClipScores | None], metrics: Sequence[Heading]
+    scores: Sequence[ClipScores | None], metrics: Sequence[Heading], unranked: Container[int] = ()
 ) -> list[tuple[Entry, ...]]:
     """Rank competing scores; returns for each a tuple of entries, one per metric.
 
-    A score that is None gets an empty tuple.
+    A score that is None gets an empty tuple. Those at the indices `unranked` are shown, but do not
+    compete; see `partial_among`.
     """
-    values = {
-        metric: [score.metrics.get(metric.name) if score else None for score in scores]
-        for metric in metrics
-    }
-    marks = {metric: rank(values[metric], metric) for metric in metrics}
-    return [
-        tuple(Entry(metric, values[metric][index], marks[metric][index]) for metric in metrics)
-        if score
-        else ()
-        for index, score in enumerate(scores)
-    ]
+    entries: list[list[Entry]] = [[] for _ in scores]
+    for metric in metrics:
+        values = [score.metrics.get(metric.name) if score else None for score in scores]
+        competing = [None if index in unranked else value for index, value in enumerate(values)]
+        for index, mark in enumerate(rank(competing, metric)):
+            if scores[index]:
+                entries[index].append(Entry(metric, values[index], mark))
+    return [tuple(of_score) for of_score in entries]
+
+
+def partial_among(cells: Iterable[Cell | None]) -> set[int]:
+    """The indices of the results that cover only part of the frames, and so cannot be ranked."""
+    return {index for index, cell in enumerate(cells) if cell and cell.partial}
 
 
 def explained(entries: Iterable[Entry], scores: Scores, notes: list[str]) -> tuple[Entry, ...]:
@@ -544,13 +549,16 @@ def clip_tables(
                 for method_scores in scores
             )
         )
+        unranked = partial_among(cell for cell, _ in results)
         notes: list[str] = []
         clips = sorted({clip for method_scores in scores for clip in method_scores.clips})
         rows = [
-            _clip_row(clip, [method_scores.clips.get(clip) for method_scores in scores], heads)
+            _clip_row(
+                clip, [method_scores.clips.get(clip) for method_scores in scores], heads, unranked
+            )
             for clip in clips[:limit]
         ]
-        mean = _clip_row("mean over clips", scores, heads)
+        mean = _clip_row("mean over clips", scores, heads, unranked)
         places = [
             replace(place, entries=explained(place.entries, method_scores, notes))
             for place, method_scores in zip(mean.places, scores, strict=True)
@@ -568,10 +576,16 @@ def clip_tables(
     return tables
 
 
-def _clip_row(name: str, scores: Sequence[ClipScores | None], metrics: Sequence[Heading]) -> Row:
+def _clip_row(
+    name: str,
+    scores: Sequence[ClipScores | None],
+    metrics: Sequence[Heading],
+    unranked: Container[int],
+) -> Row:
     frames = sorted({score.frames for score in scores if score is not None})
     places = [
-        Place(entries, None if entries else "not run") for entries in rank_scores(scores, metrics)
+        Place(entries, None if entries else "not run")
+        for entries in rank_scores(scores, metrics, unranked)
     ]
     noun = "frame" if frames == [1] else "frames"
     return Row(name, f"{' or '.join(map(str, frames))} {noun}", tuple(places))

@@ -98,7 +98,7 @@ def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | N
         )
     else:
         is_comparable, why = comparable(cell, params.methods, protocol)
-    if metric in cell.sparse:
+    if metric in cell.sparse or metric not in cell.complete_metrics(protocol):
         is_comparable, why = False, "only some frames were scored"
     if is_comparable and figure.misprint:
         is_comparable = False

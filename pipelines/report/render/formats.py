@@ -16,6 +16,7 @@ from pipelines.report.analysis import answer, footage
 from pipelines.report.analysis.tables import Entry, Place, Row, Table, named, suite
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.papers import verdicts
+from pipelines.report.render import rankings
 from pipelines.results import Cell
 
 
@@ -234,20 +235,26 @@ def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> Non
     """Print the best methods for the user's footage and for each test pair."""
     for_footage = footage.answers(params, cells)
     groups = answer.by_metric(params, cells)
-    if line := answer.caveat(
-        [
-            *(ranking.found for ranking in for_footage),
-            *(ranking for group in groups for ranking in group),
-        ]
-    ):
-        console.print(Text(line, style="bold"))
-    for ranking in for_footage:
-        console.print(footage.terminal(ranking, console.width))
+    all_rankings = [item.found for item in for_footage]
+    for group in groups:
+        all_rankings += group
+    caveat = answer.caveat(all_rankings)
+    if caveat:
+        console.print(Text(caveat, style="bold"))
         console.print()
-    for group in groups or [[]]:
-        console.print(answer.terminal(group, console.width))
+    for item in for_footage:
+        console.print(footage.terminal(item, console.width))
         console.print()
-    for line in filter(
-        None, [*answer.disagreements(params, cells)[:1], answer.missing(params, cells)]
-    ):
-        console.print(Text(line))
+    unranked = answer.unranked(params, cells)
+    if not groups and not unranked:
+        groups = [[]]  # an empty group prints that there is nothing to rank
+    for group in groups:
+        console.print(rankings.terminal(group, console.width, params.recipes))
+        console.print()
+    for line in [
+        *unranked,
+        *answer.disagreements(params, cells)[:1],
+        answer.missing(params, cells),
+    ]:
+        if line:
+            console.print(Text(line))

@@ -40,6 +40,7 @@ def latex(table: Table) -> str:
     for caveat, mark in _MARKS.items():
         if caveat in used_caveats:
             caption += f" {mark}: {caveat}."
+    caption += "".join(f" {escape(reason)}." for reason in _why_missing(table))
     return floating(table.key, caption, "l" + "c" * span * len(pairs), lines)
 
 
@@ -68,6 +69,16 @@ def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
             "",
         ]
     )
+
+
+def _why_missing(table: Table) -> list[str]:
+    """The footnotes of the single values that are missing in a table, each once."""
+    numbers = set()
+    for shown in table.shown:
+        for place in shown.places:
+            for entry in place.entries:
+                numbers.update(entry.notes)
+    return [table.notes[number - 1].rstrip(".") for number in sorted(numbers)]
 
 
 def _caveats(row: Row) -> list[str]:

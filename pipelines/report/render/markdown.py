@@ -19,6 +19,7 @@ def markdown(content: Mapping[str, Any]) -> str:
         content["caveat"],
         content["sentence"],
         content["verdicts"] and content["verdict_count"],
+        *content["unranked"],
         *content["disagreements"],
         content["unrun"],
     )

@@ -203,6 +203,7 @@ def _content(
         "answer_groups": groups,
         "headline": answer.headline(rankings) if rankings else "",
         "disagreements": answer.disagreements(params, cells),
+        "unranked": answer.unranked(params, cells),
         "sentence": answer.sentence(rankings) if rankings else "",
         "caveat": " ".join([*leaks.sentences(cells), answer.caveat(rankings)]).strip(),
         "verdicts": judged,

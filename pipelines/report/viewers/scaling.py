@@ -50,18 +50,23 @@ def scores(votes: pd.DataFrame) -> dict[str, Estimate]:
     # All scores but the last are fitted. The last is minus their sum, so that the mean is 0.
     contrasts = np.vstack([np.eye(len(methods) - 1), -np.ones(len(methods) - 1)])
     _, pair_of_vote, counts = np.unique(abs(signs), axis=0, return_inverse=True, return_counts=True)
-    fit = _regress(signs @ contrasts, counts[pair_of_vote])
+    design = signs @ contrasts
+    fit = _regress(design, _with_tie(counts[pair_of_vote]))
     values = contrasts @ fit.params
     worths = _worth_of_a_vote(votes, fit, contrasts)
+    if worths is None:
+        return {name: Estimate(float(value)) for name, value in zip(methods, values, strict=True)}
+
+    # The tie pulls scores towards 0, which would cut the far end off an interval. So the intervals
+    # have it only for pairs with the same winner in every vote, whose likelihood has no maximum.
+    _, outcome_of_vote, same = np.unique(signs, axis=0, return_inverse=True, return_counts=True)
+    is_unanimous = same[outcome_of_vote] == counts[pair_of_vote]
+    plain_fit = _regress(design, np.where(is_unanimous, fit.model.endog, 1.0))
     estimates = {}
-    for index, method in enumerate(methods):
-        value = float(values[index])
-        if worths is None:
-            estimates[method] = Estimate(value)
-        else:
-            low = -_highest_plausible(fit, -contrasts[index], worths[index])
-            high = _highest_plausible(fit, contrasts[index], worths[index])
-            estimates[method] = Estimate(value, low, high)
+    for name, value, contrast, worth in zip(methods, values, contrasts, worths, strict=True):
+        low = min(value, -_highest_plausible(plain_fit, -contrast, worth))
+        high = max(value, _highest_plausible(plain_fit, contrast, worth))
+        estimates[name] = Estimate(float(value), float(low), float(high))
     return estimates
 
 
@@ -74,7 +79,7 @@ def preference(votes: pd.DataFrame, method: str) -> Estimate:
     own = votes[(votes.winner == method) | (votes.loser == method)]
     won = (own.winner == method).to_numpy()
     rate = float(won.mean())
-    fit = _regress(2.0 * won[:, None] - 1, np.full(len(own), len(own)))
+    fit = _regress(2.0 * won[:, None] - 1, _with_tie(np.full(len(own), len(own))))
     worths = _worth_of_a_vote(own, fit, np.eye(1))
     if worths is None:
         return Estimate(rate)
@@ -85,17 +90,22 @@ def preference(votes: pd.DataFrame, method: str) -> Estimate:
     return Estimate(rate, low, high)
 
 
-def _regress(design: np.ndarray, votes_on_pair: np.ndarray) -> GLMResults:
-    """Fit the log-odds that each vote's winner wins.
+def _with_tie(votes_on_pair: np.ndarray) -> np.ndarray:
+    """The share of each vote that goes to its winner, if every pair of methods gets one extra tie.
 
-    Every pair of methods gets one extra tie, spread over its votes, so that a method which never
-    wins has a finite score.
+    The tie gives a finite score to a method that never wins. `votes_on_pair` is, for each vote, the
+    number of votes on the same two methods.
+    """
+    return (votes_on_pair + 0.5) / (votes_on_pair + 1)
+
+
+def _regress(design: np.ndarray, won: np.ndarray) -> GLMResults:
+    """Fit the log-odds that each vote's winner wins.
 
     Args:
         design: (votes, parameters); a row times the parameters is that vote's log-odds.
-        votes_on_pair: (votes,), the number of votes on the same two methods.
+        won: (votes,), the share of each vote that goes to its winner; see `_with_tie`.
     """
-    won = (votes_on_pair + 0.5) / (votes_on_pair + 1)
     with warnings.catch_warnings(action="ignore"):  # of a perfect fit, if all viewers agree
         return GLM(won, design, Binomial()).fit()
 

@@ -77,7 +77,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
             for method in suite.methods
         ],
     )
-    cells = results.load(root / "results")
+    cells = results.current(results.load(root / "results"))
     reported = (each.found.level for each in footage.answers(loaded, cells) if each.suite == NAME)
     ranking = replace(rank(suite, cells), level=next(reported, ()))
     atomic.write(root / BEST, _weights_file(root, ranking.best).read_bytes())

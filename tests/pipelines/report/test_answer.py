@@ -20,7 +20,7 @@ from pipelines import results as reading
 from pipelines.params import Params
 from pipelines.report.analysis import answer, facts, tables, titles
 from pipelines.report.analysis.statistics import paired
-from pipelines.report.render import formats
+from pipelines.report.render import formats, rankings
 from tests.support import choices, fabricated
 from tests.support.networks.tiny_networks import TINY
 
@@ -124,15 +124,15 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     console.print(answer.terminal([one], 80))
     table = console.file.getvalue().partition("Which method is best")[2]
     rows = [line.split() for line in table.splitlines()]
-    assert rows[3][:3] == ["significant", "basicvsr_bi", "23.00"]
-    assert rows[4] == ["not", "significant", "basicvsr_plusplus_metasr"]
+    assert rows[4][:3] == ["worse", "basicvsr_bi", "23.00"]
+    assert rows[5] == ["maybe", "equal", "basicvsr_plusplus_metasr"]
     near = replace(one, ranked=one.ranked[:1] + one.ranked[2:3] * 6)
     assert answer.sentence([near]).endswith(
         "basicvsr_plusplus_metasr and 3 more is not significant."
     )
 
 
-def test_the_legend_names_a_machine_once_and_alone_follows_the_table(params, cells):
+def test_the_legend_names_a_machine_once_and_each_name_has_a_line(params, cells):
     def with_passes(found, window):
         timing = found.best.cell.timing.model_copy(update={"window": window})
         best = replace(found.best, cell=found.best.cell.model_copy(update={"timing": timing}))
@@ -140,9 +140,12 @@ def test_the_legend_names_a_machine_once_and_alone_follows_the_table(params, cel
 
     (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
     console = Console(file=io.StringIO(), width=400)
-    console.print(answer.terminal([with_passes(one, 5), with_passes(one, 30)], 400))
-    legend = console.file.getvalue().splitlines()[-1]
-    assert legend.startswith("±:")
+    found = [with_passes(one, 5), with_passes(one, 30)]
+    console.print(rankings.terminal(found, 400, params.recipes))
+    names, _, legend = console.file.getvalue().partition("Which method is best")
+    lines = [line.split(maxsplit=1) for line in map(str.strip, names.splitlines())]
+    assert [one.second.method, one.second.title] in lines
+    assert ["bi_x2", "bicubic downscaling"] in lines
     assert legend.count(one.best.cell.timing.precision) == 1
 
 
@@ -151,7 +154,7 @@ def test_long_names_wrap_and_leave_the_figures_whole(params, cells):
     one = replace(one, ranked=(replace(one.best, method="Q" * 70), one.second))
     console = Console(file=io.StringIO(), width=80)
     console.print(answer.terminal([one], 80))
-    table = console.file.getvalue().partition("Which method is best")[2].partition("±:")[0]
+    table = console.file.getvalue().partition("Which method is best")[2].partition("\n\n")[0]
     assert "…" not in table and table.count("Q") == 70
     assert f"{one.best.value:.2f}" in table and answer.gained(one.metric, one.best.gain) in table
 

@@ -533,3 +533,29 @@ def test_versions_are_found_without_importing_what_they_are_of() -> None:
     )
     assert made.stdout.strip() == "python,vsr,torch,torchvision,ray,dvc,mlflow,numpy,opencv,ffmpeg"
     assert re.match(r"\d+\.\d+", versions()["torch"])
+
+
+def test_a_long_degradation_is_a_list_and_own_code_is_named(tmp_path: Path) -> None:
+    tree = choices.shipped()
+    tree["recipes"]["ringing_x4"] = [
+        {"op": "own", "code": "ring.py:ring", "takes": "clip", "scale": 4}
+        | {"options": {"strength": {"low": 1, "high": 3}}}
+    ]
+    tree["tests"]["degradations"] = ["realworld_x4", "ringing_x4"]
+    tree["priors"]["dino"] = {"backend": "own", "code": "dino.py:Dino", "takes": "frame"}
+    training = {"inherits": "basicvsr.small", "iterations": 1, "batch": 1, "periods": None}
+    training["degradation"] = tree["recipes"]["ringing_x4"]
+    tree["methods"]["mine"] = {"quick": {"training": training}}
+    tree["experiments"] = {
+        "mine": {"method": "mine", "profile": "quick", "corpus": "parallax", "start": "scratch"}
+        | {"degradation": "in_step", "prior": "dino"}
+    }
+    chosen = Params.model_validate(tree)
+    outlines = facts.outlines(chosen)
+    assert len(outlines["realworld_x4"]) == len(chosen.recipes["realworld_x4"])
+    assert outlines["ringing_x4"][0].text == "ring.py:ring (strength 1 to 3), downscaling by 4"
+    (row,) = facts.trained(chosen)
+    assert row.recipe.startswith("1 step of 1 crop of")
+    assert row.recipe.endswith("; degradation step ring.py:ring (strength 1 to 3)")
+    own = facts.priors(chosen)[-1]
+    assert (own.kind, own.model, own.experiments) == ("prior dino", "dino.py:Dino", ("mine",))

@@ -1,0 +1,187 @@
+"""The best methods of each test pair for a terminal: the last screen of `vsr repro`.
+
+It is the first result that a new user sees, so every name and word in it is explained beside it.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.table import Table
+from rich.text import Text
+
+from pipelines.params import Step
+from pipelines.report.analysis import answer, facts, recipes, tables
+from pipelines.report.analysis.answer import Answer, Contender
+from pipelines.report.analysis.statistics import LEVEL
+from pipelines.report.analysis.terminal_table import terminal_table
+from pipelines.results import Cell
+
+BEST, MAYBE_EQUAL, WORSE, RECOMMENDED = "best", "maybe equal", "worse", "recommended"
+"""The words for a method's place on a test pair."""
+
+_WIDE = 120
+"""The width of a terminal, in characters, that has room for all columns of cost."""
+
+
+def terminal(
+    found: Sequence[Answer],
+    width: int,
+    degradations: Mapping[str, Sequence[Step]] = MappingProxyType({}),
+) -> Group | Text:
+    """Render rankings by one metric as a table, with its names above it and its words below.
+
+    Args:
+        found: the rankings, one per test pair.
+        width: the width of the terminal in characters.
+        degradations: the steps of each degradation, to say what it does.
+    """
+    if not found:
+        return Text("No test pair has results of two methods yet.")
+    corpora = {ranking.pair.corpus for ranking in found}
+    title = "Which method is best"
+    if len(corpora) == 1:
+        title += f" on {found[0].pair.corpus}"
+    # The names come first, so that the table itself stays on the screen.
+    parts: list[RenderableType] = []
+    for heading, meanings in (
+        ("Methods", _method_titles(found)),
+        ("Degradations", _degradation_gists(found, degradations)),
+    ):
+        if meanings:
+            parts += [Text(heading, style="bold"), _key(meanings), Text()]
+    parts += [Text(title, style="bold"), _table(found, width), Text(), _key(_legend(found))]
+    for remark in _remarks(found):
+        parts += [Text(line) for line in textwrap.wrap(remark, width)]
+    return Group(*parts)
+
+
+def _places(ranking: Answer) -> list[tuple[str, Contender]]:
+    """The best method, the runner-up and the recommended one, each once and after its place."""
+    places = [(BEST, ranking.best)]
+    if ranking.second is not ranking.recommended:
+        place = MAYBE_EQUAL if ranking.second.method in ranking.level else WORSE
+        places.append((place, ranking.second))
+    if ranking.recommended is not ranking.best:
+        places.append((RECOMMENDED, ranking.recommended))
+    return places
+
+
+def _table(found: Sequence[Answer], width: int) -> Table:
+    """A row for each of the `_places` of each ranking, and one for other methods near the best."""
+    first = found[0]
+    headings = ["", "", "method", f"{first.metric.label}\n{first.metric.unit}".strip()]
+    headings += [f"gain over\n{first.reference}", "time per\nframe"]
+    if width >= _WIDE:
+        headings += ["delay", "GMAC", "parameters"]
+    table = terminal_table(headings, figures=range(3, len(headings)))
+    one_corpus = len({ranking.pair.corpus for ranking in found}) == 1
+    for ranking in found:
+        places = _places(ranking)
+        pair_label = ranking.pair.degradation if one_corpus else ranking.pair.label
+        for place, contender in places:
+            emphasis = "bold" if place in (BEST, RECOMMENDED) else ""
+            cells = [
+                Text(pair_label if place == BEST else ""),
+                Text(place, style=emphasis),
+                Text(contender.label, style=emphasis),
+                Text(ranking.metric.write(contender.value)),
+                Text(answer.gained(ranking.metric, contender.gain) if contender.gain else ""),
+                *map(Text, _costs(contender.cell)),
+            ]
+            table.add_row(*cells[: len(headings)])
+        listed = {contender.method for _, contender in places}
+        others = [method for method in ranking.level if method not in listed]
+        if others:
+            names = others[0] if len(others) == 1 else f"{len(others)} others"
+            table.add_row("", MAYBE_EQUAL, Text(names))
+    return table
+
+
+def _costs(cell: Cell) -> list[str]:
+    """The time per frame, the delay, the GMAC and the parameters; dashes if not measured."""
+    timing, cost = cell.timing, cell.cost
+    times = [timing.seconds_per_frame, timing.delay] if timing else [None, None]
+    counts = [facts.human(cost.gmacs), f"{cost.parameters:,}"] if cost else ["–", "–"]
+    return [*map(facts.duration, times), *counts]
+
+
+def _key(meanings: Mapping[str, str]) -> Padding:
+    """Words and their meanings in two indented columns."""
+    table = terminal_table(["", ""], figures=())
+    table.show_header = False
+    for word, meaning in meanings.items():
+        table.add_row(Text(word), Text(meaning))
+    return Padding(table, (0, 0, 0, 2), expand=False)
+
+
+def _method_titles(found: Sequence[Answer]) -> dict[str, str]:
+    """The names that papers use, for the methods in the table that have one."""
+    titles = {}
+    for ranking in found:
+        for _, contender in _places(ranking):
+            if contender.title:
+                titles[contender.label] = contender.title
+    if any("Lite" in title for title in titles.values()):
+        titles[""] = "Lite is the small network that comes with vsr."
+    return titles
+
+
+def _degradation_gists(
+    found: Sequence[Answer], degradations: Mapping[str, Sequence[Step]]
+) -> dict[str, str]:
+    """What each degradation in the table does to the test clips; nothing without `degradations`."""
+    gists = {}
+    for ranking in found if degradations else ():
+        name = ranking.pair.degradation
+        steps = degradations.get(name, [])
+        gists[name] = recipes.gist(steps) or "low-resolution frames that come with the clips"
+    return gists
+
+
+def _legend(found: Sequence[Answer]) -> dict[str, str]:
+    """The meanings of the words and signs in the table."""
+    metric = found[0].metric
+    places = set()
+    machines = set()
+    has_reference = []
+    for ranking in found:
+        places.update(place for place, _ in _places(ranking))
+        has_reference.append(any(contender.gain for contender in ranking.ranked))
+        if ranking.level:
+            places.add(MAYBE_EQUAL)
+        if ranking.best.cell.timing:
+            machines.add(ranking.best.cell.timing.setting(passes=False))
+    margin = f"{metric.write(found[0].margin or 0)} {metric.unit}".strip()
+    meanings = {
+        BEST: f"the {'highest' if metric.higher else 'lowest'} mean {metric.label} on the test clips",
+        MAYBE_EQUAL: "its gap to the best method is not significant",
+        WORSE: "the runner-up, whose gap to the best method is significant",
+        RECOMMENDED: f"faster than the best, and at most {margin} worse",
+    }
+    legend = {place: meaning for place, meaning in meanings.items() if place in places}
+    if not all(has_reference):
+        legend["gain"] = f"empty where {found[0].reference} has no score"
+    legend["±"] = f"{LEVEL:.0%} confidence interval over the clips"
+    if machines:
+        legend["time"] = "with priors and adaptation, measured on\n" + "\n".join(sorted(machines))
+    return legend
+
+
+def _remarks(found: Sequence[Answer]) -> list[str]:
+    """The caveats of the methods in the table, and the first question that more clips would decide."""
+    remarks = []
+    for ranking in found:
+        for _, contender in _places(ranking):
+            for caveat in tables.caveats_of(contender.cell):
+                remarks.append(f"{contender.label} is {caveat}.")
+    for ranking in found:
+        question = ranking.undecided()
+        if question:
+            remarks.append(f"{ranking.pair.label}: {question}")
+            break
+    return list(dict.fromkeys(remarks))

@@ -209,6 +209,9 @@ class _DriverFiles:
             self.driver.write(file, draft / file.relative_to(source))
         self.driver.call(files.publish, draft, target, previous)
 
+    def call(self, function: Callable[..., object], *arguments: object) -> None:
+        self.driver.call(function, *arguments)
+
     def enter_workspace(self) -> None:
         if self.entered or not self.driver.session:
             return

@@ -5,7 +5,7 @@
 # make test-cluster a job on separate hosts, as root; FORM=long adds real footage and outages
 # make test-papers the studies of paper size as trials, on miniatures of their data; it takes hours
 # make test-long the long forms of tests
-# make chaos     a small run repeated under random kills, and then under damaged files and S3 responses
+# make chaos     a small run repeated under random kills, damaged files and S3 responses, and faults after a training
 # make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
@@ -101,6 +101,7 @@ test-long: $(READY)
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30
 	$(BIN)/python -m tests.support.byte_chaos --faults 100
+	$(BIN)/python -m tests.support.late_chaos
 
 docs: $(READY)
 	$(BIN)/python -m docs.site.references

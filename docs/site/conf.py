@@ -12,7 +12,7 @@ NAVIGATION = {
     "Your footage": "docs/footage docs/live docs/lite docs/tune docs/diagnose docs/export",
     "Comparisons": "docs/systems docs/claims docs/benchmark docs/tables docs/results docs/paper docs/external docs/mlflow",
     "Definitions": "docs/methods docs/diffusion docs/datasets docs/degradations docs/priors docs/metrics networks/README",
-    "Running it": "docs/performance benchmarks/README docs/scale docs/reliability docs/limits infra/README infra/*/README",
+    "Running it": "docs/performance benchmarks/README docs/scale docs/reliability docs/disk docs/limits infra/README infra/*/README",
     "Reference": "docs/reference/*",
     "Development": "docs/architecture CONTRIBUTING",
 }

@@ -43,7 +43,7 @@ POINTS = {
     UNSAVED: CHECKPOINT,
     "the checkpoint becomes final": r"os.rename .*/final\.pt$",
     "the network is written": r"open .*/\.net\.partial/model\.json$",
-    "the model goes to MLflow": r"open .*/mlruns/.*MLmodel$",
+    "the model goes to MLflow": r"open .*/mlruns/",
     "the outputs are linked": r"os.link .*/\.vsr/work/",
     "the receipt is written": r"open .*/\.ended\.json\.partial$",
     "the checkpoints are deleted": r"os.remove .*/final\.pt$",

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 import psutil
 
 from pipelines.runtime.ray.periodic import repeating
+from pipelines.support import settings
 
 if TYPE_CHECKING:
     from dvc.repo import Repo
@@ -74,14 +75,20 @@ def _has_damaged_paths(root: Path) -> bool:
 
 @contextmanager
 def announcing_others(root: Path) -> Iterator[None]:
-    """Name each other command that holds the lock during the block, while our children wait."""
+    """Name each other command that keeps the lock during the block, since our stages wait for it."""
     announced: set[psutil.Process] = set()
+    previous = None
 
     def look() -> None:
+        nonlocal previous
         holder = _holder(root)
-        if holder and holder not in announced and not _is_ours(holder):
+        if holder and holder == previous and holder not in announced and not _is_ours(holder):
             announced.add(holder)
-            _announce(holder)
+            log.warning(
+                f"another command (process {holder.pid}) holds DVC's lock on this workspace: "
+                "stages wait for it before they start or end"
+            )
+        previous = holder
 
     with repeating(look, QUIET_SECONDS):
         yield
@@ -101,8 +108,10 @@ def _holder(root: Path) -> psutil.Process | None:
 
 
 def _is_ours(process: psutil.Process) -> bool:
-    """Whether a process is this one or was started by it. One that has ended counts too."""
+    """Whether a process is this one, its child or a fork of its fork server, or has ended."""
     try:
+        if settings.FORK_SERVER.get() in process.cmdline():
+            return True
         return psutil.Process() in (process, *process.parents())
     except psutil.Error:
         return True

@@ -8,6 +8,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from pydantic_core import to_jsonable_python
+
 from pipelines.params.claims import Claim, Subject
 from pipelines.support.errors import VSRError
 
@@ -28,6 +30,11 @@ _DATA = (
     ),
 )
 """The keys that determine the samples of a training step."""
+
+_AUGMENTATIONS = tuple(f"training.{key}" for key in ("flips", "reverse", "intervals", "augment"))
+"""They change the samples too. A claim may test them without a `subject`, if nothing else differs."""
+
+_LISTS_OF_ENTRIES = ("training.degradation", "training.losses", "training.augment")
 
 _ANCESTORS = re.compile(r"^(start\.|first\.|second\.)*")
 _PRETRAINED = ("weights", "sha256")
@@ -123,10 +130,58 @@ def by_seed(params: Params, side: Sequence[str]) -> list[str]:
 def differences(params: Params, claim: Claim) -> list[str]:
     """Describe each key in which the sides of a claim differ, as `key: with, instead of without`."""
     one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
-    lines = [
-        _describe_change(key, one.get(key), other.get(key)) for key in _changed_keys(one, other)
-    ]
+    lines = []
+    for key in _changed_keys(one, other):
+        lines += _describe_key(params, key, one.get(key), other.get(key))
     return lines + list(_other_seeds(params, claim))
+
+
+def _describe_key(params: Params, key: str, one: Any, other: Any) -> list[str]:
+    """Describe a changed key. If a user's code is involved, name the piece that differs."""
+    whole = [_describe_change(key, one, other)]
+    own = _ANCESTORS.sub("", key)
+    if own == "prior" and {one, other} & params.own_priors.keys():
+        priors = [params.priors.get(name) for name in (one, other)]
+        ours, theirs = (prior.model_dump(mode="json") if prior else {} for prior in priors)
+        return whole + _describe_inside(key, _flat(ours), _flat(theirs))
+    if own == "degradation":
+        recipes = [params.recipes.get(name, []) for name in (one, other)]
+        ours, theirs = (to_jsonable_python(recipe) for recipe in recipes)
+        return whole + _describe_entries(key, ours, theirs)
+    if own in _LISTS_OF_ENTRIES:
+        return _describe_entries(key, one or [], other or []) or whole
+    return whole
+
+
+def _describe_entries(key: str, one: list[Settings], other: list[Settings]) -> list[str]:
+    """Describe how two lists of steps or losses differ; empty if neither has a user's code."""
+    if not any("code" in entry for entry in one + other):
+        return []
+    ours, theirs = _by_name(one), _by_name(other)
+    lines = []
+    for name in ours | theirs:
+        if name in ours and name in theirs:
+            lines += _describe_inside(f"{key}.{name}", ours[name], theirs[name])
+        else:
+            lines.append(_describe_change(f"{key}.{name}", ours.get(name), theirs.get(name)))
+    return lines
+
+
+def _by_name(entries: list[Settings]) -> dict[str, Settings]:
+    """Name each step or loss by its function or class, or else by its `op` or `kind`."""
+    named: dict[str, Settings] = {}
+    for entry in entries:
+        reference = entry.get("code") or entry.get("op") or entry["kind"]
+        name = re.split("[.:]", reference)[-1]
+        while name in named:  # it is used once more
+            name += "+"
+        named[name] = _flat(entry)
+    return named
+
+
+def _describe_inside(key: str, one: Settings, other: Settings) -> list[str]:
+    changed = [name for name in one | other if one.get(name) != other.get(name)]
+    return [_describe_change(f"{key}.{name}", one.get(name), other.get(name)) for name in changed]
 
 
 def _describe_change(key: str, one: object, other: object) -> str:
@@ -188,18 +243,25 @@ def _check_repetitions(params: Params, side: Sequence[str], user: str) -> None:
             )
 
 
+def _is_trained(network: Settings, key: str) -> bool:
+    """Whether a network has the training that a key such as `start.training.flips` belongs to."""
+    return key.rpartition("training.")[0] + _STEPS in network
+
+
 def _confounders(params: Params, claim: Claim) -> Iterator[tuple[Subject, str]]:
     """Yield the differences in data, steps and seeds between the sides, each with a description."""
     one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
     ours, theirs = _budget(one), _budget(other)
     same_data = ours.keys() == theirs.keys()
+    changed = _changed_keys(one, other)
+    augmented = [key for key in changed if _ANCESTORS.sub("", key) in _AUGMENTATIONS]
+    in_both = [key for key in augmented if _is_trained(one, key) and _is_trained(other, key)]
     if not same_data:
-        keys = [
-            key
-            for key in _changed_keys(one, other)
-            if _ANCESTORS.sub("", key) in _DATA + _PRETRAINED
-        ]
-        yield "data", _describe_change(keys[0], one.get(keys[0]), other.get(keys[0]))
+        key = next(key for key in changed if _ANCESTORS.sub("", key) in _DATA + _PRETRAINED)
+        yield "data", _describe_change(key, one.get(key), other.get(key))
+    elif in_both and augmented != changed:
+        key = in_both[0]
+        yield "data", _describe_change(key, one.get(key), other.get(key))
     if ours.total() != theirs.total():
         yield "steps", f"{ours.total():,} with the part, {theirs.total():,} without"
     elif same_data and ours != theirs:

@@ -15,9 +15,12 @@ from pydantic import (
     model_validator,
 )
 
+from pipelines.params.augmentation import ALL_FLIPS, Augmentation, Flip, Flips
 from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, Term, is_path, optional
 from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.optimisation import Learning, Losses, Precision
+from pipelines.params.own_code import WorkspacePath
+from pipelines.params.own_code import check_reference as check_reference
 from pipelines.params.priors import TakenPriors
 from pipelines.params.protocols import Protocols
 
@@ -142,6 +145,15 @@ class Training(Schedule, Losses):
     """Compile the larger parts of the network, which takes minutes and needs a C++ compiler."""
     upright: bool = False
     """Neither flip nor transpose crops."""
+    flips: Flips | None = optional()
+    """The flips that a crop gets, each with probability 1/2; by default all three."""
+    reverse: bool | None = optional()
+    """Play a sample backwards with probability 1/2."""
+    intervals: Annotated[list[PositiveInt], Field(min_length=1)] | None = optional()
+    """Take every n-th frame, with n drawn from this list for each sample. Motion then looks
+    faster."""
+    augment: list[Augmentation] | None = optional()
+    """Augmentations of your own, which are applied to each sample in this order."""
     within_shots: bool | None = optional()
     """Draw no sample across a scene cut of your own footage. If it is unset, samples may span
     cuts, and the training warns of them. `vsr init` sets it in recipes/defaults.yaml."""
@@ -188,6 +200,24 @@ class Training(Schedule, Losses):
             )
         return self
 
+    @property
+    def allowed_flips(self) -> tuple[Flip, ...]:
+        """The flips that a crop may get, according to `upright` and `flips`."""
+        if self.upright:
+            return ()
+        return ALL_FLIPS if self.flips is None else tuple(self.flips)
+
+    @model_validator(mode="after")
+    def _check_augmentations(self) -> Training:
+        if self.upright and self.flips:
+            raise ValueError("`upright` forbids all `flips`: set it to false, or remove them")
+        if self.degradation is None and any(each.when == "before" for each in self.augment or ()):
+            raise ValueError(
+                "an augmentation with `when: before` needs a `degradation` in the recipe, because "
+                "stored LR clips are already degraded: add one, or set `when: after`"
+            )
+        return self
+
     @model_validator(mode="after")
     def _check_meta(self) -> Training:
         others = self.mirror or self.compile or self.adversarial
@@ -218,13 +248,6 @@ class Training(Schedule, Losses):
     def scales(self) -> Range | None:
         """The range from which each training step samples its scale; None for a fixed scale."""
         return scale_range(self.degradation or [])
-
-
-def check_reference(reference: str) -> str:
-    """Return the name of a user's class or function, or raise `ValueError` if it has another form."""
-    if reference.endswith(".py") or not re.fullmatch(r"(.+\.py:|\w+(\.\w+)*[.:])\w+", reference):
-        raise ValueError("write package.module.Class or path/to/file.py:Class")
-    return reference
 
 
 class Tiles(Strict):
@@ -295,6 +318,9 @@ class Profile(Strict):
     """The class of a method that no file registers. A method has one class; its profiles without
     this key use the first that has it."""
     options: dict[str, Any] = {}
+    files: list[WorkspacePath] | None = optional()
+    """Files or folders that your network reads through a library that bypasses Python, such as
+    OpenCV. Other files are noticed without this key."""
     training: Training | None = None
     adaptation: Adaptation | None = None
 

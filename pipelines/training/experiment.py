@@ -16,6 +16,7 @@ from pipelines import networks
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.params import Experiment, Params, Profile, Training
 from pipelines.params.methods import published_profile
+from pipelines.params.own_code import OwnCode, entries_in
 from pipelines.params.references import IN_STEP, NO_PRIOR
 from pipelines.restoring.prompts import tell
 from pipelines.support import files
@@ -95,6 +96,7 @@ class Setup:
             "notes": [
                 *filter(None, [beginning.note]),
                 *cut_notes,
+                *own_code_note(training),
                 *_adaptation_note(profile),
                 *profile_note(self.loaded.methods[entry.method], entry),
             ],
@@ -188,6 +190,21 @@ def _adaptation_note(profile: Profile) -> list[str]:
         f"learns from every clip before it restores it: {steps} of {settings.optimiser} at "
         f"{settings.rate:g}, kernel {settings.kernel}"
     ]
+
+
+def own_code_note(training: Training) -> list[str]:
+    """Return a note for the record that names the user's code in a recipe, if it has any."""
+    discriminator = training.adversarial.discriminator if training.adversarial else None
+    pieces: list[tuple[str, object]] = [
+        *(("degradation step", step) for step in entries_in(training.degradation)),
+        *(("augmentation", entry) for entry in training.augment or ()),
+        *(("loss", loss) for loss in training.losses),
+        ("discriminator", discriminator),
+        ("optimiser", training.optimiser),
+        ("schedule", training.schedule),
+    ]
+    named = [f"the {kind} {entry.code}" for kind, entry in pieces if isinstance(entry, OwnCode)]
+    return [f"trained with {', '.join(named)}"] if named else []
 
 
 def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:

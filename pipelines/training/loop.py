@@ -48,7 +48,11 @@ Validated = TypeVar("Validated")
 
 
 class Task(Protocol[View, Validated]):
-    """The networks to train, their data and their losses."""
+    """The networks to train, their data and their losses.
+
+    A task may also have `processes`, the `SampleProcesses` that its batches need. The loop starts
+    and stops them.
+    """
 
     @property
     def learners(self) -> Sequence[Learner]:
@@ -194,6 +198,8 @@ def fit(
     updates = _Updates(task, schedule, device, world, [len(part) for part in parts])
     steps = range(start, start if selection.exhausted else schedule.iterations)
     with ExitStack() as stack:
+        if processes := getattr(task, "processes", None):
+            stack.enter_context(processes)  # they are forked, so before the feeder's threads start
         stack.enter_context(tensor_float(schedule.precision, device))
         if resume is None:
             validate(0)

@@ -56,6 +56,7 @@ class Restoration:
         self.views, short_clip_notes = _long_enough(network, training, source.views)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
         self.notes += groups.unmatched(network, training)
+        self.processes = getattr(source, "processes", None)
         parts = {name: source.sha256 for name, source in network.frozen_sources.items()}
         self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)

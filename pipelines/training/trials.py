@@ -19,11 +19,18 @@ from pipelines.params.optimisation import OwnDiscriminator, OwnLoss, OwnOptimise
 from pipelines.params.own_code import OwnCode
 from pipelines.support.notes import Note, show
 from pipelines.training.adversarial import OwnDiscriminatorNetwork
+from pipelines.training.batches import warping
+from pipelines.training.batches.augmentation import OwnAugmentation
 from pipelines.training.batches.crops import Batch
 from pipelines.training.memory import META, Shapes
 from pipelines.training.optimisation.optimisers import Group, Optimisation
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 from pipelines.training.own_loss import OwnLossFunction
+
+_AUGMENTED_SAMPLES = 8
+"""Enough to see an augmentation act that does so with probability 1/2."""
+_SAME, _DIFFERENT = 0.02, 0.05
+"""Mean absolute differences of images in [0, 1]."""
 
 
 def try_optimiser(entry: OwnOptimiser, owner: Profile | Start) -> None:
@@ -58,7 +65,7 @@ def try_schedule(entry: OwnSchedule, owner: Profile | Start) -> None:
 
 
 def try_on_samples(network: Network, training: Training, device: str = "cpu") -> None:
-    """Run a recipe's own losses and discriminator on a sample of the right shape.
+    """Run a recipe's own augmentations, losses and discriminator on a sample of the right shape.
 
     Args:
         network: only its attributes are read, so it may be on the meta device.
@@ -69,9 +76,11 @@ def try_on_samples(network: Network, training: Training, device: str = "cpu") ->
     """
     losses = [loss for loss in training.losses if isinstance(loss, OwnLoss)]
     discriminator = training.adversarial.discriminator if training.adversarial else None
-    if not (losses or isinstance(discriminator, OwnDiscriminator)):
+    if not (training.augment or losses or isinstance(discriminator, OwnDiscriminator)):
         return
     sample = _sample(network, training)
+    for entry in training.augment or ():
+        _try_augmentation(OwnAugmentation(entry), sample, bool(network.priors))
     for loss in losses:
         _try_loss(loss, sample["hr"].to(device))
     if isinstance(discriminator, OwnDiscriminator):
@@ -101,6 +110,43 @@ def _sample(network: Network, training: Training) -> Batch:
         coarse = torch.rand(frames, channels, 6, 6, generator=generator)
         sample[name] = F.interpolate(coarse, (height, width), mode="bilinear")
     return sample
+
+
+def _try_augmentation(augmentation: OwnAugmentation, sample: Batch, has_priors: bool) -> None:
+    """Augment a sample several times, and check that `changes` keeps its parts aligned."""
+    entry = augmentation.entry
+    if entry.when == "before":
+        augmentation.transform(sample["hr"], [0])
+    else:
+        augmentation.apply(sample, [0])
+    frames = sample["hr"][:1]
+    unchanged = {"lr", "hr", *(["priors"] if has_priors else [])} - entry.parts
+    for seed in range(1, _AUGMENTED_SAMPLES):
+        if entry.takes == "pair":
+            augmentation.apply(sample, [seed])
+            continue
+        if entry.takes == "clip":
+            frames = sample["hr"]
+        result = augmentation.transform(frames, [seed])
+        moved = augmentation.transform(warping.coordinates(len(frames), *frames.shape[-2:]), [seed])
+        covered = moved[:, 2:] > 0.999
+        only_moves = _distance(warping.move(frames, moved), result, covered) < _SAME
+        if has_priors and "priors" in entry.parts and not only_moves:
+            raise OwnCodeError(
+                f"{augmentation.piece} does more than move pixels, which priors cannot follow: "
+                "remove `priors` from `changes`, or divide it into two augmentations."
+            )
+        if unchanged and only_moves and _distance(frames, result, covered) > _DIFFERENT:
+            raise OwnCodeError(
+                f"{augmentation.piece} moves pixels, so the sample would be misaligned: add "
+                f"{' and '.join(f'`{part}`' for part in sorted(unchanged))} to `changes`."
+            )
+
+
+def _distance(one: Tensor, other: Tensor, where: Tensor) -> float:
+    """The mean absolute difference of images within a mask, or everywhere if that is empty."""
+    difference = (one - other).abs().mean(1, keepdim=True)
+    return (difference[where] if where.any() else difference).mean().item()
 
 
 def _try_loss(entry: OwnLoss, hr: Tensor) -> None:

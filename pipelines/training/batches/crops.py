@@ -7,7 +7,7 @@ the same global batches, and a resumed run sees the same data as an uninterrupte
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -17,6 +17,7 @@ from torch import Tensor
 from pipelines.clips import fit
 from pipelines.clips.levels import to_planes, to_tensor
 from pipelines.clips.store import Clip, Store
+from pipelines.params.augmentation import ALL_FLIPS, Flip
 from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS, Kind
 from pipelines.support.errors import VSRError
@@ -39,12 +40,13 @@ class Orientation:
     transpose: bool
 
     @staticmethod
-    def draw(rng: np.random.Generator) -> Orientation:
-        """Draw a random orientation: each flip and the transposition with probability 1/2.
+    def draw(rng: np.random.Generator, flips: Collection[Flip] = ALL_FLIPS) -> Orientation:
+        """Draw a random orientation, in which each of the `flips` has probability 1/2.
 
         It is drawn once per clip, as in BasicSR.
         """
-        return Orientation(*(bool(bit) for bit in rng.integers(0, 2, 3)))
+        drawn = zip(ALL_FLIPS, rng.integers(0, 2, 3), strict=True)
+        return Orientation(*(bool(bit) and flip in flips for flip, bit in drawn))
 
     def turn(self, frames: np.ndarray) -> np.ndarray:
         """Return a view of frames (..., H, W, C), flipped and transposed to this orientation."""
@@ -129,23 +131,44 @@ class Window:
 
 
 class _WindowSampler:
-    """Draws square crops of `clip_length` frames, uniformly over the start frames of all shots."""
+    """Draws square crops of `clip_length` frames, uniformly over the start frames of all shots.
 
-    def __init__(self, shots: Sequence[tuple[Clip, range]], clip_length: int) -> None:
-        self._shots, self._length = shots, clip_length
-        # The cumulative number of possible start frames, shot by shot.
-        self._ends = np.cumsum([len(shot) - clip_length + 1 for _, shot in shots])
+    The interval between the frames is drawn first, from `intervals`.
+
+    Raises:
+        VSRError: no shot is long enough for one of the intervals.
+    """
+
+    def __init__(
+        self, shots: Sequence[tuple[Clip, range]], clip_length: int, intervals: Sequence[int] = (1,)
+    ) -> None:
+        self._shots = shots
+        self._length = clip_length
+        self._intervals = intervals
+        self._ends: dict[int, np.ndarray] = {}
+        """For each interval, the cumulative number of possible start frames, shot by shot."""
+        for interval in intervals:
+            span = (clip_length - 1) * interval + 1
+            self._ends[interval] = np.cumsum([max(0, len(shot) - span + 1) for _, shot in shots])
+            if not self._ends[interval][-1]:
+                raise VSRError(
+                    f"`clip_length` {clip_length} at an interval of {interval} spans {span} "
+                    "frames, and no training clip is that long: lower `intervals`."
+                )
 
     def draw(self, rng: np.random.Generator, side: int) -> Window:
-        position = int(rng.integers(0, self._ends[-1]))
-        index = int(np.searchsorted(self._ends, position, side="right"))
+        interval = self._intervals[0]
+        if len(self._intervals) > 1:
+            interval = int(rng.choice(self._intervals))
+        ends = self._ends[interval]
+        position = int(rng.integers(0, ends[-1]))
+        index = int(np.searchsorted(ends, position, side="right"))
         clip, shot = self._shots[index]
-        first = shot.start + position - (int(self._ends[index - 1]) if index else 0)
-        top, left = (
-            int(rng.integers(0, length - side + 1))
-            for length in (clip.attributes.height, clip.attributes.width)
-        )
-        return Window(clip.name, range(first, first + self._length), top, left, side, side)
+        first = shot.start + position - (int(ends[index - 1]) if index else 0)
+        top = int(rng.integers(0, clip.attributes.height - side + 1))
+        left = int(rng.integers(0, clip.attributes.width - side + 1))
+        frames = range(first, first + self._length * interval, interval)
+        return Window(clip.name, frames, top, left, side, side)
 
 
 class PairCrops:
@@ -161,7 +184,9 @@ class PairCrops:
         seed: seed of all draws.
         priors: stores of priors of the LR frames, by their keywords (`pipelines.priors.kinds`).
             Crops start at multiples of their stride, which is the attribute `stride`.
-        flips: whether to flip and transpose crops at random.
+        flips: the flips that a crop gets at random; True for all three.
+        reverse: whether to play a crop backwards with probability 1/2.
+        intervals: take every n-th frame, with n drawn from these.
         hold_out, cuts: see `clip_set`, whose result is the attribute `clip_set`.
 
     Raises:
@@ -178,11 +203,14 @@ class PairCrops:
         clip_length: int,
         seed: int,
         priors: Mapping[str, Store] | None = None,
-        flips: bool = True,
+        flips: bool | Collection[Flip] = True,
+        reverse: bool = False,
+        intervals: Sequence[int] = (1,),
         hold_out: bool = False,
         cuts: Cuts | None = None,
     ) -> None:
-        self._flips = flips
+        self._flips = _allowed(flips)
+        self._reverse = reverse
         self._hr = hr
         self._lr = lr
         self._crop = crop
@@ -201,7 +229,9 @@ class PairCrops:
         }
         self.stride = math.lcm(*(kind.stride for kind in self._kinds.values()))
         kinds.check_crop(crop, self.stride)
-        self._sampler = _WindowSampler(self.clip_set.shots, clip_length)
+        for name, kind in self._kinds.items():
+            _check_direction(name, kind, reverse, intervals)
+        self._sampler = _WindowSampler(self.clip_set.shots, clip_length, intervals)
 
     def sample(self, step: int, index: int) -> Batch:
         """Return sample `index` of the global batch of `step`: a random LR/HR crop with priors.
@@ -216,16 +246,19 @@ class PairCrops:
         """Return `sample` in compact types for `prefetch.send`: uint8 frames and bool masks."""
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._crop).on_grid(self.stride)
-        orientation = Orientation.draw(rng) if self._flips else UPRIGHT
-        hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)
+        orientation = Orientation.draw(rng, self._flips)
+        backwards = self._reverse and rng.integers(0, 2)
+        hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)[:: window.frames.step]
         clips = {"lr": window.read(self._lr), "hr": window.read(self._hr, self.scale, hr_frames)}
-        priors = {name: window.read_prior(name, store) for name, store in self._priors.items()}
-        return {
-            name: _compact_frames(orientation.turn(frames)) for name, frames in clips.items()
-        } | {
-            name: _compact_prior(orientation.turn_prior(self._kinds[name], planes))
-            for name, planes in priors.items()
-        }
+        sample = {}
+        for name, frames in clips.items():
+            sample[name] = _compact_frames(orientation.turn(frames[::-1] if backwards else frames))
+        for name, store in self._priors.items():
+            planes = window.read_prior(name, store)
+            if backwards:
+                planes = _reversed_prior(self._kinds[name], planes)
+            sample[name] = _compact_prior(orientation.turn_prior(self._kinds[name], planes))
+        return sample
 
     def batch(self, step: int, indices: Iterable[int]) -> Batch:
         """Return the samples `indices` of the global batch of `step`, stacked; see `sample`."""
@@ -237,7 +270,7 @@ class HRCrops:
 
     Args:
         hr: store with the column `rgb`.
-        split, clip_length, seed, flips, hold_out, cuts: as `PairCrops`.
+        split, clip_length, seed, flips, reverse, intervals, hold_out, cuts: as `PairCrops`.
         side: gives the side of a step's crops in pixels.
         largest: the largest side, and the setting it comes from, for error messages.
 
@@ -254,13 +287,19 @@ class HRCrops:
         seed: int,
         side: Callable[[int], int],
         largest: tuple[int, str],
-        flips: bool = True,
+        flips: bool | Collection[Flip] = True,
+        reverse: bool = False,
+        intervals: Sequence[int] = (1,),
         hold_out: bool = False,
         cuts: Cuts | None = None,
     ) -> None:
-        self._hr, self._seed, self._side, self._flips = hr, seed, side, flips
+        self._hr = hr
+        self._seed = seed
+        self._side = side
+        self._flips = _allowed(flips)
+        self._reverse = reverse
         self.clip_set = clip_set(hr, split, largest[0], clip_length, largest[1], hold_out, cuts)
-        self._sampler = _WindowSampler(self.clip_set.shots, clip_length)
+        self._sampler = _WindowSampler(self.clip_set.shots, clip_length, intervals)
 
     def sample(self, step: int, index: int) -> tuple[str, Tensor]:
         """Return crop `index` of the global batch of `step`, as (clip name, frames).
@@ -269,8 +308,11 @@ class HRCrops:
         """
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._side(step))
-        orientation = Orientation.draw(rng) if self._flips else UPRIGHT
-        return window.clip, to_planes(orientation.turn(window.read(self._hr)))
+        orientation = Orientation.draw(rng, self._flips)
+        frames = window.read(self._hr)
+        if self._reverse and rng.integers(0, 2):
+            frames = frames[::-1]
+        return window.clip, to_planes(orientation.turn(frames))
 
 
 class FlowCrops:
@@ -336,6 +378,38 @@ class FlowCrops:
     def batch(self, step: int, indices: Iterable[int]) -> Batch:
         """Return the samples `indices` of the global batch of `step`, stacked to (N, C, h, w)."""
         return stack(self.sample(step, index) for index in indices)
+
+
+def _allowed(flips: bool | Collection[Flip]) -> Collection[Flip]:
+    if isinstance(flips, bool):
+        return ALL_FLIPS if flips else ()
+    return flips
+
+
+def _reversed_prior(kind: Kind, planes: np.ndarray) -> np.ndarray:
+    """Play a prior (T, C, h, w) backwards, which exchanges its next and previous frames."""
+    order = list(range(planes.shape[1]))
+    for to_next, to_previous in zip(kind.to_next, kind.to_previous, strict=True):
+        order[to_next], order[to_previous] = to_previous, to_next
+    return planes[::-1, order]
+
+
+def _check_direction(name: str, kind: Kind, reverse: bool, intervals: Sequence[int]) -> None:
+    """Check that a prior stays true if frames are reversed or skipped.
+
+    Raises:
+        VSRError: it does not.
+    """
+    if reverse and len(kind.to_next) != len(kind.to_previous):
+        raise VSRError(
+            f"the prior {name} only relates frames to the previous one, so clips with it cannot be "
+            "played backwards: leave `reverse` out."
+        )
+    if max(intervals) > 1 and (kind.to_next or kind.to_previous):
+        raise VSRError(
+            f"the prior {name} relates neighbouring frames, so it is wrong if frames are skipped: "
+            "leave `intervals` out."
+        )
 
 
 def _compact_frames(frames: np.ndarray) -> Tensor:

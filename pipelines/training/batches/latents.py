@@ -130,10 +130,15 @@ class WithLatents(Stored):
                 "stored latents only train the decoder: choose a profile with `stage: decoder`, or "
                 "another start."
             )
-        if not training.upright or training.mirror:
+        if training.allowed_flips or training.mirror:
             raise VSRError(
                 "latents cannot be flipped like frames: set `upright: true` and `mirror: false` in "
                 "the recipe."
+            )
+        if training.reverse or training.intervals or training.augment:
+            raise VSRError(
+                "stored latents cannot follow an augmentation of their frames: remove `reverse`, "
+                "`intervals` and `augment` from the recipe."
             )
         self._latents = latents
         self._reduction = two_stages(network).reduction

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import islice
 
@@ -16,6 +16,7 @@ from pipelines.own_code import OwnCodeError
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.prefetch import Uploads
+from pipelines.training.batches.processes import is_debugging
 
 _AHEAD = 4
 """The number of micro-batches that are prepared in advance, each in its own thread.
@@ -78,7 +79,8 @@ def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
 class Feeder:
     """A context manager that prepares the micro-batches of all steps in background threads.
 
-    It holds `_AHEAD` micro-batches at a time, however large the batch is.
+    It holds `_AHEAD` micro-batches at a time, however large the batch is. Under `vsr debug` it
+    prepares each one in the caller's thread when it is needed, so that `breakpoint()` works.
 
     Args:
         make: given a step and indices, returns those samples.
@@ -102,14 +104,20 @@ class Feeder:
         self._threads = ThreadPoolExecutor(
             _AHEAD, "batches", use_one_core if device.type == "cpu" else None
         )
-        self._later = (
-            self._threads.submit(self._uploads.begin, partial(make, step, part))
-            for step in steps
-            for part in parts
-        )
-        self._upcoming: deque[Future[tuple[Batch, object]]] = deque(islice(self._later, _AHEAD))
+        self._later = self._request_all(make, steps, parts)
+        self._upcoming = deque(islice(self._later, _AHEAD))
         self.waited = 0.0
         """Seconds that the current step has waited for its samples."""
+
+    def _request_all(
+        self, make: Callable[[int, range], Batch], steps: range, parts: Sequence[range]
+    ) -> Iterator[Callable[[], tuple[Batch, object]]]:
+        """Start one micro-batch after another; yield for each a function that waits for it."""
+        on_demand = is_debugging()
+        for step in steps:
+            for part in parts:
+                prepare = partial(self._uploads.begin, partial(make, step, part))
+                yield prepare if on_demand else self._threads.submit(prepare).result
 
     def __enter__(self) -> Feeder:
         return self
@@ -123,7 +131,7 @@ class Feeder:
         self.waited = 0.0
         for _ in range(self._count):
             began = time.monotonic()
-            batch = self._uploads.finish(*self._upcoming.popleft().result())
+            batch = self._uploads.finish(*self._upcoming.popleft()())
             self.waited += time.monotonic() - began
             self._upcoming.extend(islice(self._later, 1))
             yield batch

@@ -34,10 +34,12 @@ def send(batch: Batch, device: torch.device) -> Batch:
 
     uint8 tensors are scaled to [0, 1].
     """
-    return {
-        name: tensor.float() / 255 if tensor.dtype == torch.uint8 else tensor.float()
-        for name, tensor in to_device(batch, device).items()
-    }
+    return {name: as_float(tensor) for name, tensor in to_device(batch, device).items()}
+
+
+def as_float(tensor: Tensor) -> Tensor:
+    """Convert a tensor to float32. One of uint8 is scaled to [0, 1]."""
+    return tensor.float() / 255 if tensor.dtype == torch.uint8 else tensor.float()
 
 
 class Uploads:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import cache
 from typing import Protocol
 
 import numpy as np
@@ -20,9 +20,11 @@ from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, hr_frames_needed, rng, scale_of, time_scale_of
 from pipelines.degradations.steps.sharpen import unsharp
 from pipelines.params import Bicubic, Range, Recipe, Training
+from pipelines.params.own_code import entries_in
 from pipelines.priors.kinds import KINDS, mirror_in_time
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
+from pipelines.training.batches.augmentation import Augmentations
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.crops import (
     CPU,
@@ -39,6 +41,7 @@ from pipelines.training.batches.crops import (
     to_tensor,
 )
 from pipelines.training.batches.prefetch import send
+from pipelines.training.batches.processes import SampleProcesses
 
 SHARPENED = "sharpened"
 """The name of the sharpened HR frames in a batch."""
@@ -59,7 +62,7 @@ class Source(Protocol):
     `scale` is the ratio of the HR to the LR size, None if it changes from step to step.
     `time_scale` is the number of HR frames from one LR frame to the next. `views` are the clips to
     validate on, ordered by scale. A source may also have `notes`, which name the training clips
-    that it does not draw from.
+    that it does not draw from, and `processes`, the `SampleProcesses` that run a user's code.
     """
 
     scale: float | None
@@ -115,7 +118,9 @@ class Stored:
             clip_length=training.clip_length,
             seed=training.seed,
             priors=self._priors,
-            flips=not training.upright,
+            flips=training.allowed_flips,
+            reverse=bool(training.reverse),
+            intervals=training.intervals or (1,),
             hold_out=training.selects,
             cuts=cuts,
         )
@@ -135,10 +140,22 @@ class Stored:
             View(clip, self._crops.scale, index < validation.SHOWN)
             for index, clip in enumerate(clips)
         ]
+        self._augmentations = Augmentations(training.augment or ())
+        self._augmentations.load()
+        self.processes = SampleProcesses(self._augment) if training.augment else None
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        batch = send(stack(self._crops.compact(step, index) for index in indices), device)
+        if self.processes is None:
+            samples = [self._crops.compact(step, index) for index in indices]
+        else:
+            jobs = ((self._crops.compact(step, index), step, index) for index in indices)
+            samples = [sample for sample, _ in self.processes.map(jobs)]
+        batch = send(stack(samples), device)
         return mirrored(batch) if self._training.mirror else batch
+
+    def _augment(self, crop: Batch, step: int, index: int) -> tuple[Batch, None]:
+        seed = _augmentation_seed(self._training, step, index)
+        return self._augmentations.after(crop, seed), None
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
         validate_on = self._training.validate_on
@@ -201,7 +218,9 @@ class Degraded:
             clip_length=frames,
             seed=training.seed,
             side=self.side,
-            flips=not training.upright,
+            flips=training.allowed_flips,
+            reverse=bool(training.reverse),
+            intervals=training.intervals or (1,),
             hold_out=training.selects,
             cuts=cuts,
             largest=(side, f"`crop` {training.crop} at scale {high:g}"),
@@ -221,6 +240,10 @@ class Degraded:
             for scale in scales
             for index, clip in enumerate(clips)
         ]
+        self._augmentations = Augmentations(training.augment or ())
+        self._augmentations.load()
+        has_own_code = training.augment or any(entries_in(self._steps))
+        self.processes = SampleProcesses(self._degrade) if has_own_code else None
 
     def side(self, step: int) -> int:
         """Return the side of the HR crops at a step, in pixels."""
@@ -240,30 +263,46 @@ class Degraded:
         self, step: int, index: int, device: torch.device = CPU
     ) -> tuple[Batch, recipes.DrawnRecipe]:
         """Return one sample of a step, without the N axis, and its drawn degradation parameters."""
-        pair, drawn = self._compact(step, index)
+        ((pair, drawn),) = self._compacts(step, [index], CPU)
         return send(pair, device), drawn
 
     def _compacts(
         self, step: int, indices: Iterable[int], device: torch.device
     ) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
-        """Compute `_compact` for every index; in parallel, unless the training runs on the CPU."""
-        compact = partial(self._compact, step)
-        return (
-            map(compact, indices)
-            if device.type == "cpu"
-            else _threads(self._cores).map(compact, indices)
-        )
+        """Crop and degrade samples, like `sample`, but keep the compact dtypes of `_pair`.
 
-    def _compact(self, step: int, index: int) -> tuple[Batch, recipes.DrawnRecipe]:
-        """Crop and degrade one sample, like `sample`, but keep the compact dtypes of `_pair`."""
+        A user's code runs in processes. Our own steps run in threads, unless the training needs the
+        CPU for itself.
+        """
+        if self.processes is not None:
+            return self.processes.map(self._crop(step, index) for index in indices)
+
+        def compact(index: int) -> tuple[Batch, recipes.DrawnRecipe]:
+            return self._degrade(*self._crop(step, index))
+
+        if device.type == "cpu":
+            return map(compact, indices)
+        return _threads(self._cores).map(compact, indices)
+
+    def _crop(self, step: int, index: int) -> tuple[Batch, int, int, float]:
+        """Read the HR crop of a sample, and return the arguments of `_degrade`."""
         clip, hr = self._crops.sample(step, index)
+        return {"hr": hr}, step, index, self._hr.clips[clip].attributes.fps
+
+    def _degrade(
+        self, crop: Batch, step: int, index: int, fps: float
+    ) -> tuple[Batch, recipes.DrawnRecipe]:
+        """Augment and degrade an HR crop; return the sample and the drawn parameters."""
+        seed = _augmentation_seed(self._training, step, index)
+        hr = self._augmentations.before(crop["hr"], seed)
         random = generator(self._training.seed, step, index, 2)
         scale = hr.shape[-1] / self._training.crop
         # Mirror before degrading, so that the degradation's parameters keep changing over the
         # reversed half (RealBasicVSR, Sec. 5).
         if self._training.mirror:
             hr = torch.cat([hr, hr.flip(0)])
-        return self._pair(random, hr, scale, self._hr.clips[clip].attributes.fps)
+        pair, drawn = self._pair(random, hr, scale, fps)
+        return self._augmentations.after(pair, seed), drawn
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
         multiple = int(view.scale) if view.scale.is_integer() else 1
@@ -342,6 +381,11 @@ def _threads(cores: int) -> ThreadPoolExecutor:
     Most steps of a degradation are too small to gain from several cores.
     """
     return ThreadPoolExecutor(cores, "degrading", initializer=use_one_core)
+
+
+def _augmentation_seed(training: Training, step: int, index: int) -> list[int]:
+    """The fourth number separates these draws from those of crops, scales and degradations."""
+    return [training.seed, step, index, 3]
 
 
 def degraded(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:

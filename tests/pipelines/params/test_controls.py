@@ -150,3 +150,27 @@ def test_one_seed_twice_is_not_a_repetition():
 def test_a_mistyped_claim_is_named_as_it_is_written(tmp_path, claim, said):
     with pytest.raises(VSRError, match=said):
         params.load(choices.put(tmp_path, tree(**claim)))
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        ({"optimiser": {"code": "torch.optim.SGD"}}, "training.optimiser.code: torch.optim.SGD,"),
+        ({"schedule": "constant"}, "training.schedule: constant, instead of unset"),
+        ({"reverse": True}, "training.reverse: true, instead of unset"),
+        ({"augment": [{"code": "networks/cut.py:cutblur"}]}, "training.augment.cutblur: {code:"),
+        (
+            {"losses": [{"kind": "own", "code": "torch.nn.L1Loss", "weight": 1}]},
+            "training.losses.L1Loss: {code: torch.nn.L1Loss",
+        ),
+    ],
+)
+def test_a_claim_can_differ_in_one_piece_of_a_training(change, said):
+    made = with_training(**change)
+    made["methods"]["basicvsr"]["wide"]["options"]["channels"] = 16
+    assert any(line.startswith(said) for line in differences(made))
+
+
+def test_an_augmentation_beside_another_difference_is_other_data():
+    with pytest.raises(VSRError, match=r"their data \(training.reverse: true"):
+        checked(with_training(reverse=True))

@@ -1,0 +1,62 @@
+"""The schemas of the augmentations of a training."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, Self
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from pipelines.params.base import optional
+from pipelines.params.own_code import OwnCode
+
+Flip = Literal["horizontal", "vertical", "transpose"]
+ALL_FLIPS: tuple[Flip, ...] = ("horizontal", "vertical", "transpose")
+
+
+def _as_list(value: object) -> object:
+    return [value] if isinstance(value, str) else value
+
+
+Flips = Annotated[list[Flip], BeforeValidator(_as_list)]
+Parts = Annotated[
+    list[Literal["lr", "hr", "priors"]], Field(min_length=1), BeforeValidator(_as_list)
+]
+
+
+class Augmentation(OwnCode):
+    """A function or class of your own that changes each training sample.
+
+    It gets RGB tensors in [0, 1] on the CPU, and returns tensors of the same shapes. Frames are then
+    clamped to [0, 1] and rounded to 8 bits.
+    """
+
+    takes: Literal["pair", "frame", "clip"] = "pair"
+    """A `pair` is called as `code(lr, hr)` with two clips (T, 3, H, W), and returns both. A `frame`
+    (1, 3, H, W) or a `clip` (1, T, 3, H, W) is passed alone, as to the transforms of kornia and
+    torchvision. LR and HR then get the same random draws."""
+    when: Literal["before", "after"] = "after"
+    """`before` changes the HR frames before the recipe's `degradation` makes LR frames of them."""
+    changes: Parts | None = optional()
+    """The parts of a sample that it changes; by default `lr` and `hr`. It is required if the network
+    has priors. List `priors` if it moves pixels: a `pair` then also gets the priors as keywords, and
+    returns them after the two clips."""
+    per_frame: bool = False
+    """Give each `frame` its own random draws, as noise needs. By default all frames share them."""
+
+    @model_validator(mode="after")
+    def _check_combination(self) -> Self:
+        if self.per_frame and self.takes != "frame":
+            raise ValueError("`per_frame` needs `takes: frame`")
+        if self.when == "before" and (self.takes == "pair" or self.changes):
+            raise ValueError(
+                "before the degradation there are only HR frames: set `takes` to frame or clip, "
+                "and leave `changes` out"
+            )
+        if not {"lr", "hr"} <= self.parts and (self.takes == "pair" or "priors" in self.parts):
+            raise ValueError("add `lr` and `hr` to `changes`")
+        return self
+
+    @property
+    def parts(self) -> set[str]:
+        """The parts of a sample that it changes."""
+        return set(self.changes or ("lr", "hr"))

@@ -1,0 +1,188 @@
+"""Applies a user's augmentations to a training sample, and keeps LR, HR and priors aligned.
+
+A library's transform takes one image, and draws its parameters in pixels of that image. So it is
+called once for each part of a sample, always with the same seed and at the same size:
+
+- LR frames are upscaled to the size of HR by repeating pixels, and are averaged down afterwards.
+  This changes no value under a flip or a change of colours.
+- Priors are not passed at all, since they may have any number of channels. The transform gets an
+  image of coordinates instead, which shows where each pixel went (`warping.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from pipelines.own_code import OwnCodeError, Piece, returned
+from pipelines.params.augmentation import Augmentation
+from pipelines.priors import kinds
+from pipelines.training.batches import warping
+from pipelines.training.batches.prefetch import Batch, as_float
+
+Seed = Sequence[int]
+
+_LR_FRAMES = ("lr", "between")
+_HR_FRAMES = ("hr", "sharpened")
+"""The keys of a sample that hold frames. All other keys are priors."""
+
+_OVERSHOOT = 1.0
+"""How far a result may leave [0, 1] before it counts as frames in another range."""
+
+
+class Augmentations:
+    """All augmentations of a recipe, in their order.
+
+    Raises:
+        OwnCodeError: one fails or returns something wrong.
+    """
+
+    def __init__(self, entries: Sequence[Augmentation]) -> None:
+        self._all = [OwnAugmentation(entry) for entry in entries]
+
+    def load(self) -> None:
+        """Import the code now, so that processes forked later need not."""
+        for augmentation in self._all:
+            augmentation.piece.reset()
+
+    def before(self, hr: Tensor, seed: Seed) -> Tensor:
+        """Augment HR frames (T, 3, H, W) uint8 that are still to be degraded."""
+        for place, augmentation in enumerate(self._all):
+            if augmentation.entry.when == "before":
+                hr = _like(hr, augmentation.transform(as_float(hr), [*seed, place]))
+        return hr
+
+    def after(self, sample: Batch, seed: Seed) -> Batch:
+        """Augment a sample of clips (T, C, H, W), in the compact types of `prefetch.send`."""
+        for place, augmentation in enumerate(self._all):
+            if augmentation.entry.when == "after":
+                sample = augmentation.apply(sample, [*seed, place])
+        return sample
+
+
+class OwnAugmentation:
+    """One entry of a recipe's `augment`."""
+
+    def __init__(self, entry: Augmentation) -> None:
+        self.entry = entry
+        self.piece = Piece(entry, "the augmentation", training=True)
+
+    def apply(self, sample: Batch, seed: Seed) -> Batch:
+        """Return the augmented sample, with the same keys, shapes and types."""
+        priors = {name: sample[name] for name in sample if name not in _LR_FRAMES + _HR_FRAMES}
+        if priors and self.entry.changes is None:
+            raise OwnCodeError(
+                f"{self.piece} must say what happens to the network's priors: set `changes: [lr, "
+                "hr, priors]` if it moves pixels, or else `changes: [lr, hr]`."
+            )
+        if "priors" not in self.entry.parts:
+            priors = {}
+        if self.entry.takes == "pair":
+            changed = self._apply_to_pair(sample, priors, seed)
+        else:
+            changed = self._apply_to_each_part(sample, priors, seed)
+        for name, value in changed.items():
+            changed[name] = value.contiguous() if name in priors else _like(sample[name], value)
+        return sample | changed
+
+    def transform(self, clip: Tensor, seed: Seed, time_step: int = 1) -> Tensor:
+        """Run code that takes a `frame` or a `clip` on frames (T, 3, H, W) in [0, 1].
+
+        `time_step` is the number of HR frames from one of these frames to the next.
+        """
+        if self.entry.takes == "clip":
+            self.piece.reset(seed)
+            return self._checked_frames(self.piece(clip[None]), clip[None])[0]
+        frames = []
+        for index, frame in enumerate(clip.split(1)):
+            self.piece.reset([*seed, index * time_step] if self.entry.per_frame else seed)
+            frames.append(self._checked_frames(self.piece(frame), frame))
+        return torch.cat(frames)
+
+    def _apply_to_pair(self, sample: Batch, priors: Batch, seed: Seed) -> Batch:
+        clips = {name: as_float(value) for name, value in sample.items()}
+        keywords = {name: clips[name] for name in priors}
+        changed = self._call_with_pair({"lr": clips["lr"], "hr": clips["hr"]}, keywords, seed)
+        # Further frames take the place of their like in another call, with the same draws.
+        for name, place in ("between", "lr"), ("sharpened", "hr"):
+            if name in clips:
+                pair = {"lr": clips["lr"], "hr": clips["hr"], place: clips[name]}
+                changed[name] = self._call_with_pair(pair, keywords, seed)[place]
+        return changed
+
+    def _call_with_pair(self, pair: Batch, priors: Batch, seed: Seed) -> Batch:
+        self.piece.reset(seed)
+        try:
+            result = self.piece(pair["lr"], pair["hr"], **priors)
+        except OwnCodeError as error:
+            raise OwnCodeError(
+                f"{error} It was called with ({', '.join([*pair, *priors])}); code that takes one "
+                "image needs `takes: frame`."
+            ) from error.__cause__
+        names = [*pair, *priors]
+        if not isinstance(result, list | tuple) or len(result) != len(names):
+            raise self.piece.wrong_result(
+                f"{returned.describe(result)} instead of ({', '.join(names)})",
+                "return those, or set `takes: frame` for code that takes one image",
+            )
+        changed = {}
+        for name, value in zip(names, result, strict=True):
+            if name in pair:
+                changed[name] = self._checked_frames(value, pair[name])
+            else:
+                changed[name] = self.piece.tensor(value, priors[name].shape).float()
+        return changed
+
+    def _apply_to_each_part(self, sample: Batch, priors: Batch, seed: Seed) -> Batch:
+        hr_count, _, height, width = sample["hr"].shape
+        lr_count = len(sample["lr"])
+        time_scale = (hr_count - 1) // (lr_count - 1) if lr_count > 1 else 1
+        scale, remainder = divmod(height, sample["lr"].shape[-2])
+        if remainder or "hr" not in self.entry.parts:
+            scale = 1  # repeating pixels would not give HR's size, or there is no need to
+        changed = {}
+        for name, frames in sample.items():
+            if name in _HR_FRAMES and "hr" in self.entry.parts:
+                changed[name] = self.transform(as_float(frames), seed)
+            elif name in _LR_FRAMES and "lr" in self.entry.parts:
+                large = F.interpolate(as_float(frames), scale_factor=scale, mode="nearest")
+                large = self.transform(large, seed, time_scale if name == "lr" else 1)
+                changed[name] = F.avg_pool2d(large, scale)
+        if priors:
+            moved = self.transform(warping.coordinates(lr_count, height, width), seed, time_scale)
+            for name, prior in priors.items():
+                changed[name] = self._moved_prior(name, prior, moved)
+        return changed
+
+    def _moved_prior(self, name: str, prior: Tensor, coordinates: Tensor) -> Tensor:
+        moved = warping.move(prior, coordinates)
+        vectors = kinds.behaviour(name).vectors
+        if not vectors:
+            return moved
+        matrix = warping.linear_part(coordinates)
+        if matrix is None:
+            raise OwnCodeError(
+                f"{self.piece} does not move all frames by one affine map, so the vectors of the "
+                f"prior {name} cannot follow it: use `takes: pair`, and compute them yourself."
+            )
+        for x, y in vectors:
+            moved[:, [x, y]] = torch.einsum("ij,tjhw->tihw", matrix, moved[:, [x, y]])
+        return moved
+
+    def _checked_frames(self, result: object, given: Tensor) -> Tensor:
+        frames = self.piece.tensor(result, given.shape)
+        low, high = (value.item() for value in torch.aminmax(frames))
+        if low < -_OVERSHOOT or high > 1 + _OVERSHOOT:
+            raise self.piece.wrong_result(
+                f"values from {low:.4g} to {high:.4g} instead of RGB from 0 to 1"
+            )
+        return frames.as_subclass(Tensor).float()
+
+
+def _like(original: Tensor, frames: Tensor) -> Tensor:
+    """Clamp frames to [0, 1], and round them to 8 bits if the original frames had 8 bits."""
+    frames = frames.clamp(0, 1).contiguous()
+    return (frames * 255).round().byte() if original.dtype == torch.uint8 else frames

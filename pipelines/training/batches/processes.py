@@ -1,0 +1,124 @@
+"""Runs a user's augmentations and degradation steps in other processes than the training's.
+
+Threads would not do. They share the global random generators, so samples would depend on their
+timing. They also share Python's lock, for which the thread that launches a GPU's kernels would wait.
+
+The processes are forked, like those of PyTorch's `DataLoader`, so they start with the user's code
+imported. They only compute. The training's process reads the clips, since only it can fetch them
+from another node.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import threading
+from collections.abc import Callable, Iterable
+from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from typing import Any
+
+import numpy as np
+import torch
+
+from pipelines.support import settings
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.prefetch import Batch
+
+Finish = Callable[..., tuple[Batch, Any]]
+"""Is called with a crop and further arguments, and returns the sample and any picklable value."""
+Job = tuple[Any, ...]
+"""The arguments of a `Finish`."""
+
+_Arrays = dict[str, np.ndarray]
+
+
+def is_debugging() -> bool:
+    """Whether this is `vsr debug`, where all code must run in the thread that has the terminal."""
+    return settings.DEBUG.get() and settings.IN_PROCESS.get()
+
+
+class SampleProcesses:
+    """Processes that turn crops into samples, one for each of the training's cores.
+
+    They start with the first job, or when a `with` block begins. They stop when it ends.
+    """
+
+    def __init__(self, finish: Finish) -> None:
+        self._finish = finish
+        self._count = torch.get_num_threads()
+        self._pool: ProcessPoolExecutor | None = None
+        self._starting = threading.Lock()
+
+    def __enter__(self) -> SampleProcesses:
+        if not is_debugging():
+            self._started()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        if self._pool is not None:
+            self._pool.shutdown(cancel_futures=True)
+            self._pool = None
+
+    def map(self, jobs: Iterable[Job]) -> list[tuple[Batch, Any]]:
+        """Run the jobs and return their results in order. Any thread may call this.
+
+        Raises:
+            VSRError: as the function, or a process has died.
+        """
+        if is_debugging():
+            return [self._finish(*job) for job in jobs]
+        pool = self._started()
+        try:
+            futures = [pool.submit(_run, _to_arrays(crop), *rest) for crop, *rest in jobs]
+            results = [future.result() for future in futures]
+        except BrokenProcessPool as error:
+            raise VSRError(
+                "a process that runs your augmentations or degradation steps has died, perhaps for "
+                "lack of memory: run the stage with `vsr debug` to see why."
+            ) from error
+        return [(_to_tensors(sample), extra) for sample, extra in results]
+
+    def _started(self) -> ProcessPoolExecutor:
+        with self._starting:
+            if self._pool is None:
+                fork = multiprocessing.get_context("fork")
+                self._pool = ProcessPoolExecutor(self._count, fork, _begin, (self._finish,))
+                self._pool.submit(int).result()  # the first job forks all processes
+            return self._pool
+
+
+_finish_here: Finish
+"""In one of the processes, the function that it runs."""
+
+
+def _begin(finish: Finish) -> None:
+    global _finish_here
+    _finish_here = finish
+    torch.set_num_threads(1)  # OpenMP's threads do not survive a fork
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the training, which stops us
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)  # instead of the handler of a Ray worker
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
+
+
+def _exit_with_parent() -> None:
+    """End this process when the training's process has ended, even if that was killed."""
+    parent = multiprocessing.parent_process()
+    assert parent is not None
+    parent.join()
+    os._exit(1)
+
+
+def _run(crop: _Arrays, *arguments: Any) -> tuple[_Arrays, Any]:
+    sample, extra = _finish_here(_to_tensors(crop), *arguments)
+    return _to_arrays(sample), extra
+
+
+def _to_arrays(sample: Batch) -> _Arrays:
+    """Tensors would travel through /dev/shm, which is too small in many containers."""
+    return {name: tensor.numpy() for name, tensor in sample.items()}
+
+
+def _to_tensors(sample: _Arrays) -> Batch:
+    return {name: torch.from_numpy(array) for name, array in sample.items()}

@@ -303,15 +303,19 @@ class Timing(Record):
                 f"{self.hardware}, external command including its start-up, "
                 f"{self.window} frames at once"
             )
-        threads = f"{self.threads} thread{'' if self.threads == 1 else 's'}"
-        busy = ", while other work ran" if self.frames is None or self.disturbed else ""
-        return (
-            f"{self.hardware or self.device}, {threads}, {self.precision}"
-            f"{f', passes of {self.window}' * passes}{busy}"
-            f"{', without priors' * self.without_priors}"
-            f"{', plain PyTorch' * bool(self.engine)}"
-            f"{', before release 0.8 and perhaps with native kernels' * self.may_be_native}"
-        )
+        threads = "1 thread" if self.threads == 1 else f"{self.threads} threads"
+        parts = [self.hardware or self.device, threads, self.precision]
+        if passes:
+            parts.append(f"passes of {self.window}")
+        if self.frames is None or self.disturbed:  # format version 1 timed during scoring
+            parts.append("while other work ran")
+        if self.without_priors:
+            parts.append("without priors")
+        if self.engine:
+            parts.append("plain PyTorch")
+        if self.may_be_native:
+            parts.append("before release 0.8 and perhaps with native kernels")
+        return ", ".join(parts)
 
 
 class Cell(Result):
@@ -514,9 +518,13 @@ def _named_cells(file: Path) -> set[tuple[str, ...]]:
         content = json.loads(file.read_bytes()) if file.is_file() else {}
     except ValueError as error:
         raise VSRError(f"{file} is damaged ({error}): delete it and run `vsr repro`.") from error
-    graph = content["graph"] if content.get("cells") == "named" else {}
-    scored = (key for group in graph if group.startswith("score") for key in graph[group])
-    return {tuple(key.split("-")) for key in scored}
+    if content.get("cells") != "named":
+        return set()
+    cells: set[tuple[str, ...]] = set()
+    for group, keys in content["graph"].items():
+        if group.startswith("score"):
+            cells.update(tuple(key.split("-")) for key in keys)
+    return cells
 
 
 def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
@@ -565,6 +573,7 @@ def _measured_by_version_1(
 
 
 def _cell(path: Path) -> Cell:
+    """Load the result in a `metrics.json`, with the cost and timing for its LR size."""
     folder = path.parent
     content = _read(folder, METRICS)
     result = _result(content, folder)
@@ -576,7 +585,8 @@ def _cell(path: Path) -> Cell:
             f"delete the folder {'/'.join(place)} and run `vsr repro`."
         )
     cost, timing = read_measured(folder.with_name(MEASURED)) if result.applicable else (None, None)
-    if (measured := cost or timing) and measured.lr != result.lr:
+    measured = cost or timing
+    if measured and measured.lr != result.lr:  # this degradation has LR frames of another size
         cost, timing = read_measured(_of_size(folder.with_name(MEASURED), result.lr or (0, 0)))
     if cost is None and content.get("cost"):
         cost, timing = _measured_by_version_1(content, folder)

@@ -92,11 +92,14 @@ def score(
     from pipelines.evaluation.score import summarise
     from pipelines.tools.footage.score_command import protocol_of, score_files
 
+    metric_names = None
+    if metrics is not None:
+        metric_names = [name.strip() for name in metrics.split(",")]
     scored = score_files(
         restored,
         truth,
         protocol_of(protocol, channel, crop, skip),
-        None if metrics is None else [name.strip() for name in metrics.split(",")],
+        metric_names,
         common=common,
         align=align,
         pair=cast("By | None", pair),
@@ -111,12 +114,13 @@ def score(
         summary = summarise(scored.scores, scored.skipped, lenient=True)
         left_out = _left_out(scored.scores)
         extras = {"failed": scored.failures, "left_out": left_out, "notes": scored.notes}
-        lines = _score_lines(summary, len(scored.scores) + len(scored.failures), left_out)
-        print(
-            json.dumps(_flat(summary) | {key: value for key, value in extras.items() if value})
-            if as_json
-            else "\n".join(lines)
-        )
+        if as_json:
+            print(
+                json.dumps(_flat(summary) | {key: value for key, value in extras.items() if value})
+            )
+        else:
+            total = len(scored.scores) + len(scored.failures)
+            print("\n".join(_score_lines(summary, total, left_out)))
     scored.check()
 
 
@@ -227,7 +231,9 @@ def _score_lines(summary: Scores, total: int, left_out: dict[str, _LeftOut]) -> 
         )
         return f"{label}: {shown} ({scores.frames} frames{lossless})"
 
-    framewise = list(dict.fromkeys(name for scores in clips.values() for name in scores.metrics))
+    framewise: list[str] = []  # the metrics with a value for single clips
+    for scores in clips.values():
+        framewise += [name for name in scores.metrics if name not in framewise]
     lines = [line(clip, values, framewise) for clip, values in clips.items() if framewise]
     if total > 1 and framewise:
         lines.append(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import chain, islice, repeat
 from pathlib import Path
 
 import numpy as np
@@ -122,6 +122,7 @@ class Score:
             self._device,
             lenient=True,
         )
+        # Only the lead protocol has those metrics, and it may score other clips than this one.
         lead_applies = applicable[:1] == protocols[:1]
         yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
 
@@ -134,6 +135,7 @@ class Score:
         return pictures.video(clip.fps)
 
     def _clip(self, name: str) -> Clip:
+        """Open the restored, HR and LR frames of a clip, which are read as they are scored."""
         for store in (self._restored, self._hr, self._lr):
             if name not in store.clips:
                 raise unknown(f"clip of {store.path}", name, store.clips)
@@ -244,7 +246,7 @@ def _aligned_frames(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.nda
     """Yield (LR, restored, ground truth) per restored frame, the last cropped to the same size."""
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
     # An interpolated frame is paired with the preceding LR frame.
-    lr_frames = (lr for lr in clip.lr for _ in range(clip.time_scale))
+    lr_frames = chain.from_iterable(repeat(lr, clip.time_scale) for lr in clip.lr)
     for index, ((restored, truth), lr) in enumerate(
         zip(pairs, lr_frames, strict=clip.time_scale == 1)
     ):
@@ -281,22 +283,23 @@ def combine(
             f"{restored.method} on {restored.corpus}/{restored.degradation} has no result from "
             f"the clips {names}: score at least one clip, and each only once."
         )
-    scores = [score for clip in clips for score in clip.scores]
-    means = {
-        protocol: summarise(
-            [score for score in scores if score.protocol == protocol], reasons, lenient=True
-        )
-        for protocol, reasons in skipped.items()
-    }
+    scores: list[ClipScore] = []
+    for clip in clips:
+        scores += clip.scores
+    means = {}
+    for protocol, reasons in skipped.items():
+        of_protocol = [score for score in scores if score.protocol == protocol]
+        means[protocol] = summarise(of_protocol, reasons, lenient=True)
+    measured_with: dict[str, dict[str, str]] = {}
+    for score in scores:
+        measured_with |= score.details
     return Result(
         **restored.model_dump(exclude={"inputs", "notes"}),
         notes=(*restored.notes, *_left_out(scores, means)),
         inputs={**restored.inputs, **inputs},
         lead_protocol=next(iter(means)),
         protocols=means,
-        measured_with={
-            name: details for score in scores for name, details in score.details.items()
-        },
+        measured_with=measured_with,
     )
 
 

@@ -58,12 +58,9 @@ def _sampled_frames(
     if isinstance(clip.location, Frames):
         names = tuple(clip.location.names[index] for index in samples)
         with open_clip(replace(clip, location=replace(clip.location, names=names))) as opened:
-            yield from (
-                next(opened.frames)["rgb"] if index in samples else None for index in range(count)
-            )
+            for index in range(count):  # only the files of the samples were opened
+                yield next(opened.frames)["rgb"] if index in samples else None
     else:
         with open_clip(clip) as opened:
-            yield from (
-                frame["rgb"] if index in samples else None
-                for index, frame in enumerate(opened.frames)
-            )
+            for index, frame in enumerate(opened.frames):
+                yield frame["rgb"] if index in samples else None

@@ -96,9 +96,7 @@ class ScoreIncomplete:
                     for key in ("lr", "bicubic", "restored")
                 }
         scores = [scorer.finish() for scorer in scorers]
-        yield ClipResult(
-            name,
-            scores if fit.has_truth(hr) else [replace(score, lossless=0) for score in scores],
-            clip.frames,
-            files,
-        )
+        if not fit.has_truth(hr):
+            # Each frame was compared with itself, which does not make it lossless.
+            scores = [replace(score, lossless=0) for score in scores]
+        yield ClipResult(name, scores, clip.frames, files)

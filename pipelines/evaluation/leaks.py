@@ -21,20 +21,27 @@ CAVEAT = "tested on clips that it was trained on"
 def marked(cells: list[Cell], loaded: Params, root: Path) -> list[Cell]:
     """Add the notes of `Leaks`, and `CAVEAT`, to the results of a workspace; print each note once."""
     leaks = Leaks(loaded, root / "data" / "hr")
-    found = [leaks.of(cell.method, cell.corpus) for cell in cells]
-    show(dict.fromkeys(note for notes in found for note in notes))
     results = []
-    for cell, notes in zip(cells, found, strict=True):
+    all_notes: list[Note] = []
+    for cell in cells:
+        notes = leaks.of(cell.method, cell.corpus)
+        all_notes += notes
         caveats = {CAVEAT for note in notes if note.level == "warning"}
         changes = {"notes": (*cell.notes, *notes), "caveats": (*cell.caveats, *caveats)}
         results.append(cell.model_copy(update=changes))
+    show(dict.fromkeys(all_notes))
     return results
 
 
 def sentences(cells: Iterable[Cell]) -> list[str]:
     """The warnings that `marked` has added to results, each once, for the top of the report."""
-    notes = dict.fromkeys(note for cell in cells for note in cell.notes if isinstance(note, Note))
-    return [f"Warning: {note}." for note in notes if note.level == "warning"]
+    warnings = []
+    for cell in cells:
+        for note in cell.notes:
+            # Notes that were read from a file are plain text, not a `Note`.
+            if isinstance(note, Note) and note.level == "warning":
+                warnings.append(f"Warning: {note}.")
+    return list(dict.fromkeys(warnings))
 
 
 class Leaks:
@@ -50,9 +57,14 @@ class Leaks:
         self.between = functools.cache(self._between)
 
     def of(self, method: str, tested: str) -> list[Note]:
-        """Return the notes of `between` for all that a method and its starts were trained on."""
-        corpora = dict.fromkeys(self._trained_on(method))
-        return [note for corpus in corpora for note in self.between(corpus, tested)]
+        """Return notes on the clips of the corpus `tested` that a method has seen in training.
+
+        The trainings of its initial checkpoints count too.
+        """
+        notes = []
+        for corpus in dict.fromkeys(self._trained_on(method)):
+            notes += self.between(corpus, tested)
+        return notes
 
     def _between(self, trained: str, tested: str) -> list[Note]:
         """A warning that names the repeated clips, if any; a plain note if a store is missing."""
@@ -78,6 +90,7 @@ class Leaks:
         return [Note(text, "warning")] if found else []
 
     def _trained_on(self, name: str) -> Iterator[str]:
+        """Yield the corpora that a network was trained on, at any depth of its initial checkpoints."""
         if experiment := self._loaded.experiments.get(name):
             if self._loaded.methods[experiment.method][experiment.profile].training:
                 yield experiment.corpus

@@ -59,7 +59,11 @@ def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list
     params.yaml is `key`.
     """
     sentences = [f"{note}." for note in notes(clips, what)]
-    shifts = {clip.name: shift for clip in clips if (shift := _shift(clip))}
+    shifts = {}
+    for clip in clips:
+        shift = _shift(clip)
+        if shift:
+            shifts[clip.name] = shift
     if not shifts:
         return sentences
     offsets = {name: _offset(entry.offset_of(name), shift) for name, shift in shifts.items()}
@@ -69,9 +73,9 @@ def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list
         items = [
             f"{json.dumps(name, ensure_ascii=False)}: {offset}" for name, offset in offsets.items()
         ]
-        line = f"`offsets: {{{', '.join(items[:20])}}}`" + f" (for 20 of {len(items)} clips)" * (
-            len(items) > 20
-        )
+        line = f"`offsets: {{{', '.join(items[:20])}}}`"
+        if len(items) > 20:
+            line += f" (for 20 of {len(items)} clips)"
     gain = max(shift.gain for shift in shifts.values())
     return [
         *sentences,

@@ -139,9 +139,11 @@ def clips(
         if lacking and not (common and matches):
             name = min(lacking)
             spare = sorted(restored.keys() - set(matches.values())) if name in truth else []
-            if len(fitting := [each for each in spare if matching.by_name([each], [name])]) > 1:
+            fitting = [each for each in spare if matching.by_name([each], [name])]
+            if len(fitting) > 1:
                 raise VSRError(
-                    f"the clip {name!r} could be any of {listed(fitting)} in {where}: rename the right one to {name}, and move the others away."
+                    f"the clip {name!r} could be any of {listed(fitting)} in {where}: rename the "
+                    f"right one to {name}, and move the others away."
                 )
             advice = ", or score those that both have with --common" if matches else ""
             raise VSRError(
@@ -159,13 +161,12 @@ def clips(
 
 def _as_images(restored: Mapping[str, Footage]) -> dict[str, Footage]:
     """Turn every frame file into a single-frame clip, named after the file."""
-    return {
-        str(PurePosixPath("" if clip.alone else name, file.stem)): replace(
-            clip, files=(file,), count=1
-        )
-        for name, clip in restored.items()
-        for file in clip.files
-    }
+    images = {}
+    for name, clip in restored.items():
+        folder = "" if clip.alone else name
+        for file in clip.files:
+            images[str(PurePosixPath(folder, file.stem))] = replace(clip, files=(file,), count=1)
+    return images
 
 
 def frames(
@@ -228,7 +229,8 @@ def _indices(
     name: str, restored: Footage, truth: Footage, common: bool, by: By | None, centre: bool
 ) -> tuple[Sequence[int], Sequence[int], list[str]]:
     """Return the matching frame indices of the restored clip and the ground truth, and notes."""
-    ours, theirs = (frame_numbers([file.name for file in clip.files]) for clip in (restored, truth))
+    ours = frame_numbers([file.name for file in restored.files])
+    theirs = frame_numbers([file.name for file in truth.files])
     shared = sorted(set(ours or ()) & set(theirs or ()))
     same_count = restored.count == truth.count
     count = min(restored.count, truth.count)
@@ -253,20 +255,14 @@ def _indices(
         )
     if ours and theirs and ours != theirs:
         numbers = matching.numbers_text("restored", ours, theirs)
+        # Tools often number their output from 1 instead of 0, or without the gaps of the input.
         renumbered = same_count and ({ours[0], theirs[0]} == {0, 1} or _step(ours) != _step(theirs))
         if by == "number" or (by is None and shared and not renumbered):
             note = (
                 f"{numbers}: the {len(shared)} with the same number are scored (--pair position "
                 "pairs them in order)"
             )
-            positions = [
-                {number: index for index, number in enumerate(side)} for side in (ours, theirs)
-            ]
-            return (
-                [positions[0][number] for number in shared],
-                [positions[1][number] for number in shared],
-                [note],
-            )
+            return _positions(shared, ours), _positions(shared, theirs), [note]
         hint = " (--pair number pairs equal numbers)" if shared else ""
         return (
             range(count),
@@ -284,7 +280,14 @@ def _indices(
     return range(count), range(count), notes + matching.rate_notes(restored.fps, truth.fps)
 
 
+def _positions(wanted: Sequence[int], numbers: Sequence[int]) -> list[int]:
+    """The index in `numbers` of each of the `wanted` frame numbers."""
+    index_of = {number: index for index, number in enumerate(numbers)}
+    return [index_of[number] for number in wanted]
+
+
 def _step(numbers: Sequence[int]) -> int:
+    """The smallest gap between consecutive frame numbers; 1 for a single frame."""
     return min(
         (after - before for before, after in zip(numbers, numbers[1:], strict=False)), default=1
     )

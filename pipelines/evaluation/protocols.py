@@ -249,11 +249,12 @@ def _own(name: str) -> Protocol | None:
 
 def with_parts(protocols: Sequence[Protocol], time_scale: int) -> list[Protocol]:
     """List the protocols, each followed by its `Protocol.parts` if frames were interpolated."""
-    return [
-        variant
-        for protocol in protocols
-        for variant in (protocol, *(protocol.parts() if time_scale > 1 else []))
-    ]
+    variants = []
+    for protocol in protocols:
+        variants.append(protocol)
+        if time_scale > 1:
+            variants += protocol.parts()
+    return variants
 
 
 def check(params: Params) -> None:
@@ -272,15 +273,7 @@ def check(params: Params) -> None:
                 test.passes.mirrored,
                 f"tests.corpora.{corpus}",
             )
-            no_reference = [
-                name
-                for name in test.metrics
-                if (
-                    not params.metrics[name].reference
-                    if name in params.metrics
-                    else not metrics.get(name).reference and not metrics.get(name).degraded
-                )
-            ]
+            no_reference = [name for name in test.metrics if _needs_no_reference(params, name)]
             if isinstance(params.corpora[corpus], Unpaired) and not no_reference:
                 raise VSRError(
                     "the corpus has no ground truth: add a metric that needs none, such as niqe."
@@ -290,6 +283,14 @@ def check(params: Params) -> None:
             for name in suite.metrics:
                 if name not in params.metrics:
                     metrics.get(name)
+
+
+def _needs_no_reference(params: Params, name: str) -> bool:
+    """Whether a metric judges restored frames alone. Raises `VSRError` if it is unknown."""
+    if name in params.metrics:
+        return not params.metrics[name].reference
+    metric = metrics.get(name)
+    return not metric.reference and not metric.degraded
 
 
 @contextmanager

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 import cv2
 import numpy as np
 
+from pipelines.support.notes import counted
+
 PIXELS, FRAMES = 32, 8
 """The largest shifts that are tried, in each direction."""
 
@@ -75,11 +77,12 @@ class Shift:
             (self.down, "pixel", "too low", "too high"),
             (self.right, "pixel", "too far right", "too far left"),
         )
-        return " and ".join(
-            f"{abs(amount)} {unit}{'s' * (abs(amount) > 1)} {more if amount > 0 else less}"
-            for amount, unit, more, less in parts
-            if amount
-        )
+        phrases = []
+        for amount, unit, more, less in parts:
+            if amount:
+                direction = more if amount > 0 else less
+                phrases.append(f"{counted(abs(amount), unit)} {direction}")
+        return " and ".join(phrases)
 
 
 class Search:
@@ -207,10 +210,9 @@ class Search:
 
     def _best_of(self, places: Sequence[_Place], baseline: _Place) -> _Place:
         """Return the offset that gains most PSNR over `baseline`; the smallest on a tie."""
-        return max(
-            sorted(set(places), key=lambda place: (sum(map(abs, place)), place)),
-            key=lambda place: self._gain(place, baseline),
-        )
+        # `max` returns the first of equal ones.
+        smallest_first = sorted(set(places), key=lambda place: (sum(map(abs, place)), place))
+        return max(smallest_first, key=lambda place: self._gain(place, baseline))
 
     def _gain(self, place: _Place, baseline: _Place) -> float:
         """Return the PSNR gain in dB of the offset `place` over the offset `baseline`.

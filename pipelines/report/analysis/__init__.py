@@ -1,1 +1,16 @@
-"""Turns results into tables, comparisons and rankings."""
+"""Computes what the report shows, as plain data that each format in `render/` can write.
+
+Read `tables.py` first. It defines the types that the others use: `Pair`, a corpus under a
+degradation, and `Heading`, how a metric is displayed. Functions that rank or judge expect results
+from `results.current`, which leaves out outdated results and means over unlike frames.
+
+- `statistics.py`: paired differences with their intervals, over clips and seeds.
+- `answer.py`: the best and the recommended method on each pair; `footage.py` for a user's clips.
+- `claims.py`: the verdicts on ablations.
+- `overview.py`: all metrics of a pair, and results.csv. `compare.py`: the command `vsr compare`.
+- `facts.py`, `recipes.py`, `titles.py`: costs, and descriptions of what was run.
+- `outdated.py`: the results that are left out, and how to renew them.
+- `families.py`: degradations that differ in one number, for charts of robustness.
+- `samples.py`, `restored.py`: a result's sample images, and its whole restored clips.
+- `terminal_table.py`: the style of tables in a terminal.
+"""

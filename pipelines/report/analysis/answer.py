@@ -124,14 +124,13 @@ class Answer:
         if timing is None or timing.without_priors:
             return
         for contender in self.ranked[1:]:
-            if (
-                contender.behind
-                and (own := contender.cell.timing)
-                and (own.hardware, own.threads) == (timing.hardware, timing.threads)
-                and not own.without_priors
-                and own.may_be_native == timing.may_be_native
-                and own.seconds_per_frame < FASTER * timing.seconds_per_frame
-            ):
+            own = contender.cell.timing
+            if contender.behind is None or own is None or own.without_priors:
+                continue
+            same_machine = (own.hardware, own.threads) == (timing.hardware, timing.threads)
+            same_engine = own.may_be_native == timing.may_be_native
+            is_faster = own.seconds_per_frame < FASTER * timing.seconds_per_frame
+            if same_machine and same_engine and is_faster:
                 yield contender, contender.behind, own.seconds_per_frame / timing.seconds_per_frame
 
     def _choice(self) -> tuple[Contender, float]:
@@ -193,6 +192,7 @@ class Answer:
         return ""
 
     def _amount(self, value: float) -> str:
+        """The size of a difference with its unit, without its sign: `0.20 dB`."""
         return _with_unit(self.metric, self.metric.write(abs(value)))
 
 
@@ -241,8 +241,8 @@ def answers(
             Contender(
                 cell.method,
                 scores.metrics[metric],
-                _from(reference_scores, scores, head),
-                _from(best, scores, head),
+                _difference_from(reference_scores, scores, head),
+                _difference_from(best, scores, head),
                 cell,
                 seeds,
             )
@@ -292,7 +292,8 @@ def _mean_over_seeds(seeds: Sequence[Scores], metric: str) -> tuple[Scores, Spre
     return means, over_seeds
 
 
-def _from(other: Scores | None, scores: Scores, metric: Heading) -> Difference | None:
+def _difference_from(other: Scores | None, scores: Scores, metric: Heading) -> Difference | None:
+    """The difference of `scores` from `other`; None if there is no other, or it is the same."""
     return None if other is None or other is scores else difference(scores, other, metric)
 
 
@@ -302,76 +303,74 @@ def by_metric(params: Params, cells: Sequence[Cell]) -> list[list[Answer]]:
     A pair is ranked by the first metric of each of its suites. Without one that was scored, it is
     ranked by PSNR, or else by its first scored metric.
     """
-    pairs: dict[str, list[Pair]] = {suite.metrics[0]: [] for suite in params.suites.values()}
+    if not params.tested:
+        return []
+    # The metrics of the suites come first, in the order of params.yaml.
+    pairs_by_metric: dict[str, list[Pair]] = {
+        suite.metrics[0]: [] for suite in params.suites.values()
+    }
     for pair in tables.tested_pairs(params):
-        scored = {
-            name
-            for cell in cells
-            if cell.applicable
-            and (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
-            for name in cell.lead.metrics
-        }
-        leading = scored & {
-            suite.metrics[0]
-            for suite in params.suites.values()
-            if pair.corpus in suite.corpora and pair.degradation in suite.degradations
-        }
-        others = [
-            name for name in ("psnr", *params.tests.corpora[pair.corpus].metrics) if name in scored
-        ]
-        for metric in leading or others[:1]:
-            pairs.setdefault(metric, []).append(pair)
+        for metric in _ranking_metrics(params, pair, cells):
+            pairs_by_metric.setdefault(metric, []).append(pair)
     methods = list(params.tested)
     repeated = replicates_of(params)
-    return [
-        rankings
-        for metric, metric_pairs in pairs.items()
-        if methods
-        and (
-            rankings := answers(
-                metric_pairs, methods, cells, metric, None, repeated, params.margins
-            )
-        )
-    ]
+    groups = []
+    for metric, pairs in pairs_by_metric.items():
+        rankings = answers(pairs, methods, cells, metric, None, repeated, params.margins)
+        if rankings:
+            groups.append(rankings)
+    return groups
+
+
+def _ranking_metrics(params: Params, pair: Pair, cells: Sequence[Cell]) -> list[str]:
+    """The metrics that rank a test pair, as `by_metric` describes; none without results."""
+    scored: set[str] = set()
+    for cell in tables.on_pair(cells, pair):
+        if cell.applicable:
+            scored.update(cell.lead.metrics)
+    of_suites = {suite.metrics[0] for suite in tables.suites_with(params, pair)}
+    if scored & of_suites:
+        return sorted(scored & of_suites)
+    candidates = "psnr", *params.tests.corpora[pair.corpus].metrics
+    return [name for name in candidates if name in scored][:1]
 
 
 def caveat(found: Iterable[Answer]) -> str:
     """Return a warning if any best method or runner-up has a `small` profile, else ""."""
-    if not any(
-        (contender.cell.profile or "").startswith("small")
-        for ranking in found
-        for contender in (ranking.best, ranking.second)
-    ):
-        return ""
-    return "This answer rests on small networks; `make benchmark` ranks pretrained ones."
+    for ranking in found:
+        for contender in ranking.best, ranking.second:
+            if (contender.cell.profile or "").startswith("small"):
+                return (
+                    "This answer rests on small networks; `make benchmark` ranks pretrained ones."
+                )
+    return ""
 
 
 def headline(found: Sequence[Answer]) -> str:
     """One plain sentence that names the best method on the first test pair."""
     first = found[0]
     doubt = ", but its lead is not significant" if first.level else ""
-    return f"{first.best.label} has the best {first.metric.label} on {first.pair.corpus} under {first.pair.degradation}{doubt}."
+    where = f"on {first.pair.corpus} under {first.pair.degradation}"
+    return f"{first.best.label} has the best {first.metric.label} {where}{doubt}."
 
 
 def disagreements(params: Params, cells: Sequence[Cell]) -> list[str]:
     """A sentence for each pair on which a perceptual metric prefers another method than PSNR."""
+    if not params.tested:
+        return []
     sentences = []
+    methods = list(params.tested)
     repeated = replicates_of(params)
-    for pair in tables.tested_pairs(params) if params.tested else ():
-        best = {
-            ranking.metric.label: ranking.best.label
-            for name in params.tests.corpora[pair.corpus].metrics
-            if name == "psnr" or not name.startswith(_NOT_PERCEPTUAL)
-            for ranking in answers([pair], [*params.tested], cells, name, None, repeated)
-        }
-        if others := [
-            f"{label} prefers {name}"
-            for label, name in best.items()
-            if name != best.get("PSNR", name)
-        ]:
-            sentences.append(
-                f"On {pair.label}, PSNR prefers {best['PSNR']}, but {briefly(others)}."
-            )
+    for pair in tables.tested_pairs(params):
+        winners = {}
+        for metric in params.tests.corpora[pair.corpus].metrics:
+            if metric == "psnr" or not metric.startswith(_NOT_PERCEPTUAL):
+                for ranking in answers([pair], methods, cells, metric, None, repeated):
+                    winners[ranking.metric.label] = ranking.best.label
+        by_psnr = winners.get("PSNR")
+        others = [f"{label} prefers {name}" for label, name in winners.items() if name != by_psnr]
+        if by_psnr and others:
+            sentences.append(f"On {pair.label}, PSNR prefers {by_psnr}, but {briefly(others)}.")
     return sentences
 
 
@@ -407,6 +406,7 @@ def gained(metric: Heading, gain: Difference) -> str:
 
 
 def _with_unit(metric: Heading, text: str) -> str:
+    """A formatted value as `27.24 dB`, or as `SSIM 0.8251` for a metric without a unit."""
     return f"{text} {metric.unit}" if metric.unit else f"{metric.label} {text}"
 
 

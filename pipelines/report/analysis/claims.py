@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from itertools import product
 from statistics import fmean
 
@@ -30,6 +30,9 @@ HOLM = "The verdict survives Holm's correction for the number of verdicts in its
 
 ByClip = dict[str, float]
 """Values by `corpus/clip`."""
+
+Index = Mapping[tuple[str, str, str], Cell]
+"""Results by (method, corpus, degradation), from `tables.find`."""
 
 
 @dataclass(frozen=True)
@@ -147,13 +150,16 @@ class Finding:
     def cells(self) -> tuple[str, ...]:
         """The texts of a table row with the `COLUMNS`."""
         effect, metric = self.effect, self.metric
-        low, high = (effect.low, effect.high) if effect else (None, None)
+        measured = effect.mean if effect else None
+        interval = "–"
+        if effect and effect.low is not None:
+            interval = f"{self._format_value(effect.low)} to {self._format_value(effect.high)}"
         return (
             self.title,
             f"{metric.title} {metric.arrow}",
             self._format_value(self.published),
-            self._format_value(effect.mean if effect else None),
-            "–" if low is None else f"{self._format_value(low)} to {self._format_value(high)}",
+            self._format_value(measured),
+            interval,
             self.verdict,
         )
 
@@ -175,22 +181,13 @@ def findings(params: Params, cells: Iterable[Cell]) -> list[Finding]:
     index = tables.find(cells)
     found = []
     for key, claim in params.claims.items():
-        candidates = params.suite_of(key).corpora
-        corpora = [
-            corpus
-            for corpus in candidates
-            if any(
-                (cell := index.get((name, corpus, claim.degradation))) is None or cell.applicable
-                for name in claim.experiments
-            )
-        ]
-        if not (claim.by_corpus and corpora):
-            found.append(_finding(params, key, corpora, index))
+        corpora = _corpora(params, key, index)
+        if claim.by_corpus and corpora:
+            for corpus in corpora:
+                finding = _finding(params, key, [corpus], index)
+                found.append(replace(finding, key=f"{key}@{corpus}"))
         else:
-            found += [
-                replace(_finding(params, key, [corpus], index), key=f"{key}@{corpus}")
-                for corpus in corpora
-            ]
+            found.append(_finding(params, key, corpora, index))
     surviving = statistics.holm([finding.holds_at for finding in found])
     return [
         replace(finding, survives=survives)
@@ -198,34 +195,34 @@ def findings(params: Params, cells: Iterable[Cell]) -> list[Finding]:
     ]
 
 
-def _finding(
-    params: Params, key: str, corpora: Sequence[str], index: Mapping[tuple[str, str, str], Cell]
-) -> Finding:
+def _corpora(params: Params, key: str, index: Index) -> list[str]:
+    """The corpora of a claim, without those to which all its experiments are known not to apply."""
+    claim = params.claims[key]
+    corpora = []
+    for corpus in params.suite_of(key).corpora:
+        cells = [index.get((name, corpus, claim.degradation)) for name in claim.experiments]
+        if any(cell is None or cell.applicable for cell in cells):
+            corpora.append(corpus)
+    return corpora
+
+
+def _finding(params: Params, key: str, corpora: Sequence[str], index: Index) -> Finding:
+    """Judge the claim `key` on the clips of these corpora together."""
     claim = params.claims[key]
     metric = tables.heading(claim.metric)
-    means, effect, why = None, None, None
+    scores, means, effect, why = None, None, None, None
     try:
-        one, other = (
-            [
-                _by_clip(params, claim, name, corpora or params.suite_of(key).corpora, index)
-                for name in controls.by_seed(params, side)
-            ]
-            for side in (claim.with_, claim.without)
-        )
-        if any(values.keys() != one[0].keys() for values in (*one, *other)):
-            raise _Incomplete(
-                f"its experiments were scored on different clips: run `vsr repro {key}`"
-            )
-        means = _mean(one), _mean(other)
-        effect = statistics.paired_over_seeds(one, other, bool(metric.higher), metric.resolution)
+        # If no corpus applies, all of them are tried, so that the error gives the reason.
+        scores = _sides(params, key, corpora or params.suite_of(key).corpora, index)
+        means = _mean(scores[0]), _mean(scores[1])
+        effect = statistics.paired_over_seeds(*scores, bool(metric.higher), metric.resolution)
     except _Incomplete as missing:
         why = str(missing)
     first = claim.with_[0]
-    costs = (cell.cost for cell in index.values() if cell.method == first and cell.cost)
-    gmacs = [
-        cell.cost.gmacs
-        for name, corpus in product((first, claim.without[0]), corpora[:1])
-        if (cell := index.get((name, corpus, claim.degradation))) and cell.cost
+    costs = [cell.cost for cell in index.values() if cell.method == first and cell.cost]
+    cells = [
+        index.get((name, corpus, claim.degradation))
+        for name, corpus in product(claim.experiments, corpora)
     ]
     return Finding(
         key=key,
@@ -234,25 +231,55 @@ def _finding(
         corpora=tuple(corpora),
         differences=tuple(controls.differences(params, claim)),
         steps=controls.steps(controls.settings(params, first)),
-        parameters=next((cost.parameters for cost in costs), None),
-        gmacs=(gmacs[0], gmacs[1]) if len(gmacs) == 2 else None,
-        scores=(one, other) if effect else None,
+        parameters=costs[0].parameters if costs else None,
+        gmacs=_gmacs(claim, corpora, index),
+        scores=scores,
         means=means,
         effect=effect,
         why=why,
-        drifts=any(
-            _drifts(params, cell)
-            for name, corpus in product(claim.experiments, corpora)
-            if (cell := index.get((name, corpus, claim.degradation)))
-        ),
+        drifts=_any_drifts(params, filter(None, cells)),
     )
 
 
-def _drifts(params: Params, cell: Cell) -> bool:
-    if not any("diverges on long clips" in note for note in cell.notes):
-        return False
-    trained = controls.settings(params, cell.method).get("training.clip_length", 0)
-    return bool(params.tests.corpora[cell.corpus].passes.window > trained)
+def _sides(
+    params: Params, key: str, corpora: Sequence[str], index: Index
+) -> tuple[list[ByClip], list[ByClip]]:
+    """The values of the claim's metric with and without the part, each in the order of the seeds.
+
+    Raises:
+        _Incomplete: a result is missing, or the experiments were scored on different clips.
+    """
+    claim = params.claims[key]
+
+    def values_of(side: Sequence[str]) -> list[ByClip]:
+        names = controls.by_seed(params, side)
+        return [_by_clip(params, claim, name, corpora, index) for name in names]
+
+    with_part, without = values_of(claim.with_), values_of(claim.without)
+    if any(values.keys() != with_part[0].keys() for values in (*with_part, *without)):
+        raise _Incomplete(f"its experiments were scored on different clips: run `vsr repro {key}`")
+    return with_part, without
+
+
+def _gmacs(claim: Claim, corpora: Sequence[str], index: Index) -> tuple[float, float] | None:
+    """The GMAC per frame of the first corpus with and without the part; None if not counted."""
+    if not corpora:
+        return None
+    with_part = index.get((claim.with_[0], corpora[0], claim.degradation))
+    without = index.get((claim.without[0], corpora[0], claim.degradation))
+    if with_part and with_part.cost and without and without.cost:
+        return with_part.cost.gmacs, without.cost.gmacs
+    return None
+
+
+def _any_drifts(params: Params, cells: Iterable[Cell]) -> bool:
+    """Whether a network that diverges on long clips was tested on longer ones than it trained on."""
+    for cell in cells:
+        if any("diverges on long clips" in note for note in cell.notes):
+            trained = controls.settings(params, cell.method).get("training.clip_length", 0)
+            if params.tests.corpora[cell.corpus].passes.window > trained:
+                return True
+    return False
 
 
 def _by_clip(
@@ -260,7 +287,7 @@ def _by_clip(
     claim: Claim,
     experiment: str,
     corpora: Sequence[str],
-    index: Mapping[tuple[str, str, str], Cell],
+    index: Index,
 ) -> ByClip:
     """An experiment's value of the claim's metric on every clip of the corpora.
 
@@ -289,6 +316,7 @@ def _by_clip(
 
 
 def _mean(seeds: Sequence[ByClip]) -> float:
+    """The mean over all seeds and clips."""
     return fmean(value for values in seeds for value in values.values())
 
 
@@ -305,6 +333,9 @@ def record(finding: Finding) -> dict[str, str | float | None]:
     """Flatten a finding to the fields of CSV and MLflow, with None for missing values."""
     claim, effect = finding.claim, finding.effect
     with_part, without = finding.means or (None, None)
+    gmacs_with, gmacs_without = finding.gmacs or (None, None)
+    measured = asdict(effect) if effect else {}
+    source = claim.published.source if claim.published else None
     return {
         "claim": finding.key,
         "title": finding.title,
@@ -313,20 +344,20 @@ def record(finding: Finding) -> dict[str, str | float | None]:
         "metric": claim.metric,
         "with": with_part,
         "without": without,
-        "effect": effect.mean if effect else None,
-        "low": effect.low if effect else None,
-        "high": effect.high if effect else None,
+        "effect": measured.get("mean"),
+        "low": measured.get("low"),
+        "high": measured.get("high"),
         "published": finding.published,
-        "source": claim.published.source if claim.published else None,
+        "source": source,
         "verdict": finding.verdict,
         "seeds": finding.seeds,
-        "clips": effect.clips if effect else None,
+        "clips": measured.get("clips"),
         "parameters": finding.parameters,
         "steps": finding.steps,
         "differences": "; ".join(finding.differences),
         "note": finding.why or claim.note,
         "margin": claim.margin,
         "survives_holm": finding.survives,
-        "gmacs_with": finding.gmacs[0] if finding.gmacs else None,
-        "gmacs_without": finding.gmacs[1] if finding.gmacs else None,
+        "gmacs_with": gmacs_with,
+        "gmacs_without": gmacs_without,
     }

@@ -96,28 +96,23 @@ def compare(
     ]
     cell_index = tables.find(cells)
     for method in methods:
-        method_cells = [
-            cell
-            for pair in pairs
-            if (cell := cell_index.get((method, pair.corpus, pair.degradation)))
-        ]
+        found = [cell_index.get((method, pair.corpus, pair.degradation)) for pair in pairs]
+        method_cells = [cell for cell in found if cell]
         if not any(cell.applicable for cell in method_cells):
             raise _no_result(method, pairs, method_cells)
-    repeated = {
-        name: names
-        for names in statistics.replicates(params).values()
-        for name in names
-        if name in methods
-    }
+    seed_groups = {}
+    for names in statistics.replicates(params).values():
+        seed_groups |= dict.fromkeys(names, names)
     compared = []
     for pair in pairs:
         pair_cells = [cell_index.get((method, pair.corpus, pair.degradation)) for method in methods]
+        # A method that was not run, None, may still apply.
         applicable = [cell for cell in pair_cells if cell is None or cell.applicable]
         if len(applicable) > 1 and any(applicable):
             seeds = {
-                method: _over_seeds(repeated[method], cell_index, pair)
+                method: _over_seeds(seed_groups[method], cell_index, pair)
                 for method in methods
-                if method in repeated
+                if method in seed_groups
             }
             rows = tuple(
                 _row(method, cell, pair_cells[0], heads, pair)
@@ -149,13 +144,13 @@ def _check(
 def _over_seeds(
     names: Sequence[str], cell_index: Mapping[tuple[str, str, str], Cell], pair: tables.Pair
 ) -> dict[str, Spread]:
-    cells = (
-        cell for name in names if (cell := cell_index.get((name, pair.corpus, pair.degradation)))
-    )
-    return statistics.over_seeds(cells, pair.protocol)
+    """The spread of each metric on a pair over these experiments, which differ only in their seed."""
+    cells = [cell_index.get((name, pair.corpus, pair.degradation)) for name in names]
+    return statistics.over_seeds(filter(None, cells), pair.protocol)
 
 
 def _no_result(method: str, pairs: Sequence[tables.Pair], cells: Sequence[Cell]) -> VSRError:
+    """The error for a method without scores on `pairs`; `cells` are its inapplicable results."""
     where = f"{pairs[0].corpus}/{pairs[0].degradation}" + (
         f" and {len(pairs) - 1} more" if len(pairs) > 1 else ""
     )
@@ -202,20 +197,9 @@ def _value(metric: tables.Heading, scores: Scores, against: Scores | None) -> Va
 # ---------------------------------------------------------------- for the terminal, JSON and CSV
 
 COLUMNS = (
-    *(
-        "corpus",
-        "degradation",
-        "protocol",
-        "method",
-        "reference",
-        "metric",
-        "value",
-        "difference",
-        "low",
-        "high",
-        "clips",
-    ),
-    *("verdict", "why", "seeds", "seeds_mean", "seeds_deviation"),
+    *("corpus", "degradation", "protocol", "method", "reference", "metric"),
+    *("value", "difference", "low", "high", "clips", "verdict", "why"),
+    *("seeds", "seeds_mean", "seeds_deviation"),
     *("parameters", "gmacs", "seconds_per_frame", "device", "lr_height", "lr_width"),
 )
 
@@ -273,9 +257,8 @@ def as_csv(compared: Iterable[Comparison]) -> str:
     text = io.StringIO()
     writer = csv.DictWriter(text, COLUMNS, lineterminator="\n")
     writer.writeheader()
-    writer.writerows(
-        {column: as_text(value) for column, value in row.items()} for row in records(compared)
-    )
+    for row in records(compared):
+        writer.writerow({column: as_text(value) for column, value in row.items()})
     return text.getvalue()
 
 
@@ -301,7 +284,8 @@ def terminal(compared: Comparison) -> Table:
         )
     table.add_column(Text("parameters,\nper frame"), justify="right", overflow="fold")
     for row in compared.rows:
-        marks = tables.footnotes(tables.caveats_of(row.cell) if row.cell else [], notes)
+        caveats = tables.caveats_of(row.cell) if row.cell else []
+        marks = tables.footnotes(caveats, notes)
         cells = [Text(row.method + "".join(f" [{number}]" for number in marks))]
         if row.missing:
             cells += [
@@ -314,35 +298,29 @@ def terminal(compared: Comparison) -> Table:
         ]
         table.add_row(*cells, _costs(row.cell), end_section=True)
     notes += _seed_lines(compared)
-    counts = sorted(
-        {
-            value.difference.clips
-            for row in compared.rows
-            for value in row.values
-            if value.difference
-        }
-    )
-    over = (
-        f" over {' or '.join(map(str, counts))} {'clip' if counts == [1] else 'clips'}"
-        if counts
-        else ""
-    )
-    lines = [f"[{number}] {note}" for number, note in enumerate(notes, 1)]
-    table.caption = Text(
-        "\n".join(
-            [
-                f"[…] {statistics.LEVEL:.0%} confidence interval of the paired difference{over}",
-                *lines,
-            ]
-        )
-    )
+    legend = f"[…] {statistics.LEVEL:.0%} confidence interval of the paired difference"
+    lines = [legend + _over_clips(compared)]
+    lines += [f"[{number}] {note}" for number, note in enumerate(notes, 1)]
+    table.caption = Text("\n".join(lines))
     return table
+
+
+def _over_clips(compared: Comparison) -> str:
+    """A phrase such as ` over 4 clips`, for the differences of a comparison; empty without any."""
+    counts: set[int] = set()
+    for row in compared.rows:
+        counts.update(value.difference.clips for value in row.values if value.difference)
+    if not counts:
+        return ""
+    noun = "clip" if counts == {1} else "clips"
+    return f" over {' or '.join(map(str, sorted(counts)))} {noun}"
 
 
 _STYLES = {"better": "green", "worse": "red", "not distinguishable": "dim"}
 
 
 def _text(metric: tables.Heading, value: Value, notes: list[str]) -> Text:
+    """A value above its difference, interval and verdict. A missing one adds a footnote to `notes`."""
     if value.value is None:
         (number,) = tables.footnotes([f"{metric.label}: {value.why}"], notes)
         return Text(f"– [{number}]")

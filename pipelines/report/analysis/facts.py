@@ -210,7 +210,9 @@ def behind(params: Params, cells: Iterable[Cell]) -> Params:
     for describing a run, and is not validated.
     """
     tested = {(cell.method, cell.corpus, cell.degradation) for cell in cells if cell.applicable}
-    networks = {name for method, _, _ in tested for name in _ancestry(params, method)}
+    networks: set[str] = set()
+    for method, _, _ in tested:
+        networks.update(_ancestry(params, method))
     experiments = {name: each for name, each in params.experiments.items() if name in networks}
     read = tested | {(name, each.corpus, each.degradation) for name, each in experiments.items()}
     guides = {
@@ -299,24 +301,23 @@ def _model(model: Sam | Felzenszwalb | Raft | Dis | OwnPrior) -> tuple[str, str 
 
 def starts(params: Params) -> list[StartingNetwork]:
     """Describe each initial checkpoint in `starts` of params.yaml, and its experiments."""
-    return [
-        StartingNetwork(
-            name,
-            start.network,
-            f"trained here on {start.corpus} ({described.training(start.training)})"
-            if start.training
-            else _pretrained(start),
-            tuple(
-                key
-                for key, experiment in params.experiments.items()
-                if name in _initial_networks(params, experiment.start)
-            ),
+    rows = []
+    for name, start in params.starts.items():
+        if start.training:
+            origin = f"trained here on {start.corpus} ({described.training(start.training)})"
+        else:
+            origin = _pretrained(start)
+        users = tuple(
+            key
+            for key, experiment in params.experiments.items()
+            if name in _initial_networks(params, experiment.start)
         )
-        for name, start in params.starts.items()
-    ]
+        rows.append(StartingNetwork(name, start.network, origin, users))
+    return rows
 
 
 def _pretrained(start: Start) -> str:
+    """Name the pretrained weights of an initial checkpoint, without any local path."""
     if start.network == PIPELINE:
         source = start.weights or ""
         return f"the pipeline {source if HUB_NAME.fullmatch(source) else Path(source).name}"
@@ -386,4 +387,7 @@ def inputs(cells: Iterable[Cell]) -> list[tuple[str, str]]:
 
     A path that changed between two results appears twice.
     """
-    return sorted({item for cell in cells for item in cell.inputs.items()})
+    found: set[tuple[str, str]] = set()
+    for cell in cells:
+        found.update(cell.inputs.items())
+    return sorted(found)

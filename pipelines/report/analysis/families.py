@@ -42,6 +42,7 @@ def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -
         recipes: steps by the name of the degradation.
         names: the candidates. Those without a recipe, which come with their corpus, are ignored.
     """
+    # Two degradations meet in a group if they agree in everything but one number.
     groups: dict[tuple[str, frozenset[tuple[str, object]]], dict[float, str]] = defaultdict(dict)
     for name in filter(recipes.__contains__, names):
         settings = dict(_settings([step.model_dump() for step in recipes[name]]))
@@ -58,15 +59,11 @@ def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -
 
 def _settings(value: object, place: str = "") -> Iterator[tuple[str, object]]:
     """Yield (dotted path, scalar) for every scalar in nested dicts, lists and tuples."""
-    children = (
-        value.items()
-        if isinstance(value, dict)
-        else enumerate(value)
-        if isinstance(value, list | tuple)
-        else None
-    )
-    if children is None:
+    if isinstance(value, dict):
+        for key, child in value.items():
+            yield from _settings(child, f"{place}.{key}")
+    elif isinstance(value, list | tuple):
+        for index, child in enumerate(value):
+            yield from _settings(child, f"{place}.{index}")
+    else:
         yield place, value
-        return
-    for key, child in children:
-        yield from _settings(child, f"{place}.{key}")

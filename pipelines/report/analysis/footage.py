@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from rich.console import Group, RenderableType
 from rich.table import Table
@@ -36,10 +38,9 @@ class Clip:
 
     def cells(self) -> tuple[str, ...]:
         """Format the clip as a table row under `CLIP_COLUMNS`, with `–` for unknown values."""
-        blur, noise, crf = (
-            "–" if value is None else f"{value:{form}}"
-            for value, form in ((self.blur, ".2f"), (self.noise, ".1f"), (self.crf, "g"))
-        )
+        blur = _number(self.blur, ".2f")
+        noise = _number(self.noise, ".1f")
+        crf = _number(self.crf, "g")
         distance = (
             "" if self.distance is None else f"{self.distance:.1f}, {severity.near(self.distance)}"
         )
@@ -154,50 +155,41 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
     rankings = []
     repeated = replicates(params)
     for key, suite in params.suites.items():
-        pairs = [
-            pair
-            for pair in tables.tested_pairs(params)
-            if pair.corpus in suite.corpora and pair.degradation in suite.degradations
-        ]
-        for pair in pairs if suite.footage else []:
-            pair_cells = [
-                cell
-                for cell in cells
-                if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
-            ]
-            size = _largest(suite.footage.values())
+        if not suite.footage:
+            continue
+        size = _largest(suite.footage.values())
+        for pair in tables.tested_pairs(params):
+            if pair.corpus not in suite.corpora or pair.degradation not in suite.degradations:
+                continue
+            pair_cells = tables.on_pair(cells, pair)
             timed = [
                 cell.model_copy(update={"timing": _timing(cell, cells, size)})
                 for cell in pair_cells
             ]
-            for ranked in answer.answers(
-                [pair],
-                suite.methods,
-                timed,
-                suite.metrics[0],
-                replicates=repeated,
-                margins=params.margins,
-            ):
+            found = answer.answers(
+                [pair], suite.methods, timed, suite.metrics[0], None, repeated, params.margins
+            )
+            if found:
                 reached = reproduced(pair_cells, params.recipes.get(pair.degradation, []))
                 clips = tuple(_clip(name, clip, reached) for name, clip in suite.footage.items())
-                lr = next((cell.lr for cell in pair_cells if cell.lr), None)
-                corpus = (
-                    Clip(pair.label, lr, reached.blur, reached.noise, reached.crf)
-                    if reached and lr
-                    else None
-                )
-                rankings.append(Footage(key, ranked, clips, corpus))
+                test_clips = _test_clips(pair, pair_cells, reached)
+                rankings.append(Footage(key, found[0], clips, test_clips))
     return rankings
+
+
+def _test_clips(pair: tables.Pair, cells: Sequence[Cell], reached: Severity | None) -> Clip | None:
+    """Describe a pair's degraded test clips like one of the user's; None if that is not known."""
+    size = next((cell.lr for cell in cells if cell.lr), None)
+    if reached is None or size is None:
+        return None
+    return Clip(pair.label, size, reached.blur, reached.noise, reached.crf)
 
 
 def terminal(one: Footage, width: int) -> Group:
     """Render the ranking for the user's footage for a terminal of the given width."""
     parts: list[RenderableType] = [Text(one.title, style="bold"), _table(one.columns, one.rows())]
-    parts += [
-        Text(line)
-        for text in (one.sentence(), one.about_time())
-        for line in textwrap.wrap(text, width)
-    ]
+    for text in one.sentence(), one.about_time():
+        parts += map(Text, textwrap.wrap(text, width))
     if one.corpus:
         parts += [_table(CLIP_COLUMNS, one.clip_rows()), *map(Text, textwrap.wrap(DISTANCE, width))]
     return Group(*parts)
@@ -221,10 +213,11 @@ def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None
         cells: results on one test pair.
         recipe: the degradation's steps, which tell how the clips were compressed.
     """
-    folders = next((saved for cell in cells if (saved := cell.samples())), {})
-    return severity.of_degraded(
-        [samples.read(folder / "lr.png") for folder in folders.values()], recipe
-    )
+    folders: dict[str, Path] = {}
+    for cell in cells:  # all results on a pair have the same LR samples, if they have any
+        folders = folders or cell.samples()
+    frames = [samples.read(folder / "lr.png") for folder in folders.values()]
+    return severity.of_degraded(frames, recipe)
 
 
 def rate_factor(steps: Sequence[Step]) -> float | None:
@@ -248,16 +241,22 @@ def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing 
     return next((timing for timing in known if timing and timing.lr == size), cell.timing)
 
 
+def _number(value: float | None, form: str) -> str:
+    return "–" if value is None else format(value, form)
+
+
 def _size(size: tuple[int, int]) -> str:
     """Format (height, width) as "width × height"."""
     return f"{size[1]} × {size[0]}"
 
 
 def _largest(clips: Iterable[Clip | Diagnosed]) -> tuple[int, int]:
-    return max((clip.size for clip in clips), key=lambda size: size[0] * size[1])
+    """The (height, width) of the clip with the most pixels in a frame."""
+    return max((clip.size for clip in clips), key=math.prod)
 
 
 def _clip(name: str, diagnosed: Diagnosed, reached: Severity | None) -> Clip:
+    """Describe a user's clip, with its distance from the degradation that the test clips reached."""
     distance = None
     if reached and diagnosed.blur is not None and diagnosed.noise is not None:
         distance = Severity(diagnosed.blur, diagnosed.noise, diagnosed.crf).distance(reached)

@@ -42,7 +42,7 @@ def count(listed: list[Row]) -> str:
 
 
 def lines(params: Params, cells: Iterable[Cell]) -> list[str]:
-    """A line for each reason and command, with the outdated results that share them."""
+    """Describe the outdated results for a terminal, in one line per method and reason."""
     groups = defaultdict(list)
     for method, pair, scores, reason, command in rows(params, cells):
         groups[method, reason, command].append(f"{pair} ({scores})")
@@ -62,6 +62,7 @@ def as_csv(listed: list[Row]) -> str:
 
 
 def _scores(cell: Cell) -> str:
+    """A result's means as text: `PSNR 27.24, SSIM 0.8251`."""
     if not cell.applicable:
         return "not applicable"
     headings = ((tables.heading(name), value) for name, value in cell.lead.metrics.items())
@@ -69,6 +70,7 @@ def _scores(cell: Cell) -> str:
 
 
 def _command(params: Params, cell: Cell) -> str:
+    """The shortest command that renews a result."""
     suites = [suite for suite in params.suites.values() if cell.method in suite.methods]
     # A method's name stands only for the pairs of its suites.
     if not suites or any(

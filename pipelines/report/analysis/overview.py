@@ -61,11 +61,7 @@ def _overview(
     pair: Pair, results: Sequence[tuple[Cell, Scores]], replicates: Mapping[str, Sequence[str]]
 ) -> Overview:
     scores = [method_scores for _, method_scores in results]
-    metrics = tables.headings(
-        name
-        for method_scores in scores
-        for name in (*method_scores.metrics, *method_scores.skipped)
-    )
+    metrics = tables.headings(tables.metrics_in(scores))
     notes: list[str] = []
     unranked = tables.partial_among(cell for cell, _ in results)
     ranked = tables.rank_scores(scores, metrics, unranked)
@@ -80,15 +76,11 @@ def _overview(
                 for entry in explained
             )
         rows.append(Row(cell.method, "", (Place(explained),)))
-    seeds = [
-        (name, over_seeds([cell for cell, _ in results if cell.method in group], pair.protocol))
-        for name, group in replicates.items()
-    ]
-    repeated = [
-        (name, spreads)
-        for name, spreads in seeds
-        if any(spread.n > 1 for spread in spreads.values())
-    ]
+    repeated = []
+    for name, group in replicates.items():
+        spreads = over_seeds([cell for cell, _ in results if cell.method in group], pair.protocol)
+        if any(spread.n > 1 for spread in spreads.values()):
+            repeated.append((name, spreads))
     reference_name = reference.method if reference else None
     return Overview(pair, reference_name, metrics, tuple(rows), tuple(notes), tuple(repeated))
 
@@ -144,7 +136,9 @@ def long(
     interval, and the `published` figure with whether it is comparable and its `verdict`. Costs are
     listed as metrics without a protocol.
     """
-    rows = [row for pair in pairs for row in _rows(params, pair, methods, cells)]
+    rows: list[dict[str, object]] = []
+    for pair in pairs:
+        rows += _rows(params, pair, methods, cells)
     numbers = ["value", "difference", "low", "high", "published"]
     return (
         pd.DataFrame(rows, columns=COLUMNS)
@@ -168,9 +162,8 @@ def csv(
 def _rows(
     params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]
 ) -> Iterator[dict[str, object]]:
-    pair_cells = [
-        cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
-    ]
+    """Yield the rows of the `long` table for one test pair: first the costs, then the scores."""
+    pair_cells = tables.on_pair(cells, pair)
     for cell in pair_cells:
         if not cell.applicable:
             yield {**_common_columns(cell), "missing": f"not applicable: {cell.reason}"}
@@ -179,44 +172,38 @@ def _rows(
             costs["seconds_per_frame"] = cell.timing.seconds_per_frame
         for name, value in costs.items():
             yield {**_common_columns(cell), "metric": name, "value": value}
+    by_method = {cell.method: cell for cell in pair_cells}
     for table in overviews(pair, methods, pair_cells, {}):
         for row in table.rows:
-            (cell,) = (cell for cell in pair_cells if cell.method == row.name)
-            scores = cell.protocols[table.pair.protocol]
-            for entry in row.places[0].entries:
-                key = {
-                    **_common_columns(cell),
-                    "protocol": table.pair.protocol,
-                    "metric": entry.metric.name,
-                }
-                mean = {
-                    **key,
-                    "clip": "",
-                    "frames": scores.frames,
-                    "lossless": scores.lossless,
-                    "value": entry.value,
-                }
-                if entry.value is None:
-                    mean["missing"] = "; ".join(table.notes[number - 1] for number in entry.notes)
-                if entry.difference:
-                    mean |= {"reference": table.reference, "difference": entry.difference.mean}
-                    mean |= {"low": entry.difference.low, "high": entry.difference.high}
-                if beside := tables.beside(params, cell, table.pair.protocol, entry, []):
-                    mean |= {
-                        "published": beside.value,
-                        "comparable": "yes" if beside.comparable else "no",
-                    }
-                    mean["verdict"] = beside.verdict
-                yield mean
-                for clip, clip_scores in sorted(scores.clips.items()):
-                    if entry.metric.name in clip_scores.metrics:
-                        yield {
-                            **key,
-                            "clip": clip,
-                            "frames": clip_scores.frames,
-                            "lossless": clip_scores.lossless,
-                            "value": clip_scores.metrics[entry.metric.name],
-                        }
+            for entry in row.entries:
+                yield from _score_rows(params, table, by_method[row.name], entry)
+
+
+def _score_rows(
+    params: Params, table: Overview, cell: Cell, entry: tables.Entry
+) -> Iterator[dict[str, object]]:
+    """Yield the row of a method's mean in one metric, then a row for each clip that has a value."""
+    protocol, metric = table.pair.protocol, entry.metric.name
+    scores = cell.protocols[protocol]
+    common = _common_columns(cell) | {"protocol": protocol, "metric": metric}
+    mean = common | {"clip": "", "frames": scores.frames, "lossless": scores.lossless}
+    mean["value"] = entry.value
+    if entry.value is None:
+        mean["missing"] = "; ".join(table.notes[number - 1] for number in entry.notes)
+    if entry.difference:
+        mean["reference"] = table.reference
+        mean["difference"] = entry.difference.mean
+        mean["low"] = entry.difference.low
+        mean["high"] = entry.difference.high
+    published = tables.beside(params, cell, protocol, entry, [])
+    if published:
+        mean["published"] = published.value
+        mean["comparable"] = "yes" if published.comparable else "no"
+        mean["verdict"] = published.verdict
+    yield mean
+    for clip, value in sorted(by_clip(scores, metric).items()):
+        counts = {"frames": scores.clips[clip].frames, "lossless": scores.clips[clip].lossless}
+        yield common | {"clip": clip, "value": value} | counts
 
 
 def _common_columns(cell: Cell) -> dict[str, object]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import product
 from pathlib import Path
 
 from pipelines.clips.store import Store
@@ -16,22 +17,16 @@ def by_pair(params: Params, suite: str, cells: Sequence[Cell]) -> dict[str, list
     """A suite's results with whole frames, by `corpus/degradation`, in the order of its methods.
 
     Raises:
-        VSRError: there is no such suite, or it has none.
+        VSRError: there is no such suite, or it has no such results.
     """
     definition = entry("suite", params.suites, suite)
     index = tables.find(cell for cell in cells if cell.applicable and not cell.partial)
-    found = {
-        f"{corpus}/{degradation}": own
-        for corpus in definition.corpora
-        for degradation in definition.degradations
-        if (
-            own := [
-                cell
-                for name in definition.methods
-                if (cell := index.get((name, corpus, degradation)))
-            ]
-        )
-    }
+    found: dict[str, list[Cell]] = {}
+    for corpus, degradation in product(definition.corpora, definition.degradations):
+        for method in definition.methods:
+            cell = index.get((method, corpus, degradation))
+            if cell:
+                found.setdefault(f"{corpus}/{degradation}", []).append(cell)
     if not found:
         raise VSRError(
             f"the suite {suite} has no current results: run `vsr repro --suite {suite}`."

@@ -109,10 +109,9 @@ def paired_over_seeds(
         level: the confidence level of the interval.
     """
     clips = sorted(set(one[0]).intersection(*one, *other))
-    by_seed = [
-        [ours[clip] - theirs[clip] for clip in clips]
-        for ours, theirs in zip(one, other, strict=True)
-    ]
+    by_seed = []
+    for ours, theirs in zip(one, other, strict=True):
+        by_seed.append([ours[clip] - theirs[clip] for clip in clips])
     of_clips = [statistics.fmean(seeds) for seeds in zip(*by_seed, strict=True)]
     of_seeds = [statistics.fmean(differences) for differences in by_seed]
     mean = statistics.fmean(of_clips)
@@ -146,6 +145,7 @@ def clips_to_decide(difference: Difference, margin: float) -> int | None:
         return None
     deviation = (difference.high - difference.mean) / _half_width(difference.clips)
     gap = abs(margin - abs(difference.mean))
+    # The interval narrows as clips are added, so a bisection finds the first count that suffices.
     count = bisect_left(
         range(MOST + 1), True, lo=FEWEST, key=lambda clips: deviation * _half_width(clips) <= gap
     )
@@ -201,11 +201,12 @@ def replicates(params: Params) -> dict[str, tuple[str, ...]]:
     for name, experiment in params.experiments.items():
         recipe, seeds = controls.recipe_and_seeds(params, name)
         groups.setdefault((experiment.profile, recipe), {}).setdefault(seeds, name)
-    return {
-        names[0]: names
-        for names in (tuple(group.values()) for group in groups.values())
-        if len(names) > 1
-    }
+    repeated = {}
+    for by_seeds in groups.values():
+        names = tuple(by_seeds.values())
+        if len(names) > 1:
+            repeated[names[0]] = names
+    return repeated
 
 
 def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:

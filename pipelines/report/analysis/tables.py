@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
+from itertools import product
 from typing import Literal
 
 from pipelines import metrics as registry
-from pipelines.params import Params
+from pipelines.params import Params, Suite
 from pipelines.report.analysis import titles
 from pipelines.report.analysis.statistics import Difference
 from pipelines.report.papers import verdicts
@@ -125,7 +126,10 @@ class Entry:
 
 @dataclass(frozen=True)
 class Place:
-    """The values of a row in one column group, one per metric, or the reason why there are none."""
+    """The values of a row in one column group, one per metric, or the reason why there are none.
+
+    In a suite's table, these are the scores of one method on one test pair.
+    """
 
     entries: tuple[Entry, ...]
     missing: str | None = None
@@ -147,6 +151,14 @@ class Row:
     tag: str = ""
     partial: bool = False
     caveats: tuple[str, ...] = ()
+
+    @property
+    def entries(self) -> list[Entry]:
+        """The row's entries in all column groups, from left to right."""
+        entries: list[Entry] = []
+        for place in self.places:
+            entries += place.entries
+        return entries
 
 
 @dataclass(frozen=True)
@@ -187,7 +199,7 @@ class Table:
     @property
     def shown(self) -> tuple[Row, ...]:
         """The rows with at least one value."""
-        return tuple(row for row in self.rows if any(place.entries for place in row.places))
+        return tuple(row for row in self.rows if row.entries)
 
     @property
     def scored_pairs(self) -> list[int]:
@@ -201,18 +213,16 @@ class Table:
     @property
     def absent(self) -> str:
         """A text that lists the methods without any value, and the reasons."""
-        return named(
-            (row.name, [place.missing for place in row.places])
-            for row in self.rows
-            if row not in self.shown
-        )
+        reasons = []
+        for row in self.rows:
+            if not row.entries:
+                reasons.append((row.name, [place.missing for place in row.places]))
+        return named(reasons)
 
     @property
     def published(self) -> bool:
         """Whether any value has a published figure."""
-        return any(
-            entry.published for row in self.rows for place in row.places for entry in place.entries
-        )
+        return any(entry.published for row in self.rows for entry in row.entries)
 
     @property
     def groups(self) -> list[Group]:
@@ -247,14 +257,20 @@ def rank(values: Sequence[float | None], metric: Heading) -> list[Mark]:
     Values are compared as displayed, so equal values share a rank. A single value is not ranked,
     and neither is a metric without a known direction.
     """
-    shown = [None if value is None else round(value, metric.decimals) for value in values]
-    if metric.higher is None or sum(value is not None for value in shown) < 2:
-        return ["" for _ in values]
-    steps = sorted({value for value in shown if value is not None}, reverse=metric.higher)
-    marks: dict[float, Mark] = {steps[0]: "best"}
-    if len(steps) > 1:
-        marks[steps[1]] = "second"
-    return ["" if value is None else marks.get(value, "") for value in shown]
+    rounded = {}
+    for index, value in enumerate(values):
+        if value is not None:
+            rounded[index] = round(value, metric.decimals)
+    marks: list[Mark] = [""] * len(values)
+    if metric.higher is None or len(rounded) < 2:
+        return marks
+    best_first = sorted(set(rounded.values()), reverse=metric.higher)
+    for index, value in rounded.items():
+        if value == best_first[0]:
+            marks[index] = "best"
+        elif value == best_first[1]:
+            marks[index] = "second"
+    return marks
 
 
 def find(cells: Iterable[Cell]) -> dict[tuple[str, str, str], Cell]:
@@ -262,12 +278,31 @@ def find(cells: Iterable[Cell]) -> dict[tuple[str, str, str], Cell]:
     return {(cell.method, cell.corpus, cell.degradation): cell for cell in cells}
 
 
+def on_pair(cells: Iterable[Cell], pair: Pair) -> list[Cell]:
+    """The results on one test pair, in their order, including those that are not applicable."""
+    wanted = pair.corpus, pair.degradation
+    return [cell for cell in cells if (cell.corpus, cell.degradation) == wanted]
+
+
+def pairs_of(params: Params, corpora: Iterable[str], degradations: Iterable[str]) -> list[Pair]:
+    """Each tested corpus under each degradation, with the corpus's first protocol."""
+    return [
+        Pair(corpus, degradation, params.tests.corpora[corpus].protocols[0])
+        for corpus, degradation in product(corpora, degradations)
+    ]
+
+
 def tested_pairs(params: Params) -> list[Pair]:
     """The test pairs of params.yaml, each with its first protocol."""
+    return pairs_of(params, params.tests.corpora, params.tests.degradations)
+
+
+def suites_with(params: Params, pair: Pair) -> list[Suite]:
+    """The suites whose tables have a test pair."""
     return [
-        Pair(corpus, degradation, test.protocols[0])
-        for corpus, test in params.tests.corpora.items()
-        for degradation in params.tests.degradations
+        entry
+        for entry in params.suites.values()
+        if pair.corpus in entry.corpora and pair.degradation in entry.degradations
     ]
 
 
@@ -280,12 +315,9 @@ def headings(names: Iterable[str]) -> tuple[Heading, ...]:
 
 def shown_metrics(params: Params, pair: Pair) -> tuple[str, ...]:
     """The metrics that suites show for a test pair; PSNR and SSIM if no suite has the pair."""
-    names = [
-        name
-        for entry in params.suites.values()
-        if pair.corpus in entry.corpora and pair.degradation in entry.degradations
-        for name in entry.metrics
-    ]
+    names = []
+    for entry in suites_with(params, pair):
+        names += entry.metrics
     return tuple(dict.fromkeys(names or ("psnr", "ssim")))
 
 
@@ -298,69 +330,75 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
     definition = params.suites[key]
     cell_index = find(cells)
     metrics = tuple(heading(registry.get(name).name) for name in definition.metrics)
-    pairs = tuple(
-        Pair(corpus, degradation, params.tests.corpora[corpus].protocols[0])
-        for corpus in definition.corpora
-        for degradation in definition.degradations
-    )
+    pairs = pairs_of(params, definition.corpora, definition.degradations)
+
+    # Values are ranked within a column, so the table is first built by pair, then by method.
+    results_by_method: dict[str, list[_Ranked]] = {method: [] for method in definition.methods}
+    for pair in pairs:
+        column = [
+            cell_index.get((method, pair.corpus, pair.degradation)) for method in definition.methods
+        ]
+        scores = [_scores(cell, pair.protocol) for cell in column]
+        ranked = rank_scores(scores, metrics, partial_among(column))
+        for method, cell, entries in zip(definition.methods, column, ranked, strict=True):
+            results_by_method[method].append(_Ranked(pair, cell, entries))
+
     notes: list[str] = []
-    columns = [
-        [cell_index.get((method, pair.corpus, pair.degradation)) for method in definition.methods]
-        for pair in pairs
+    rows = [
+        _method_row(params, method, results, notes) for method, results in results_by_method.items()
     ]
-    reasons = [
-        [why_missing(cell, pair.protocol) for cell in column]
-        for column, pair in zip(columns, pairs, strict=True)
-    ]
-    ranked = [
-        rank_scores(
-            [_scores(cell, pair.protocol) for cell in column], metrics, partial_among(column)
-        )
-        for column, pair in zip(columns, pairs, strict=True)
-    ]
-    rows = []
-    for index, method in enumerate(definition.methods):
-        row_cells = [column[index] for column in columns]
-        cell_notes = [cell.notes for cell in row_cells if cell is not None and cell.applicable]
-        shared = (
-            [note for note in cell_notes[0] if all(note in other for other in cell_notes)]
-            if cell_notes
-            else []
-        )
-        common = footnotes(shared, notes)
-        places = []
-        for place, (pair, cell) in enumerate(zip(pairs, row_cells, strict=True)):
-            scores = _scores(cell, pair.protocol)
-            if cell is None or scores is None:
-                places.append(Place((), reasons[place][index]))
-                continue
-            own_notes = [note for note in cell.notes if note not in shared] + _lossless(scores)
-            entries = explained(ranked[place][index], scores, notes)
-            entries = tuple(
-                replace(entry, published=beside(params, cell, pair.protocol, entry, notes))
-                for entry in entries
-            )
-            places.append(Place(entries, None, footnotes(own_notes, notes)))
-        partial = any(cell.partial for cell in row_cells if cell)
-        caveats = tuple(
-            dict.fromkeys(caveat for cell in row_cells if cell for caveat in cell.caveats)
-        )
-        tag = "; ".join(
-            filter(None, (PARTIAL if partial else deviations(params, row_cells), *caveats))
-        )
-        title = next((titles.title(cell) for cell in row_cells if cell), "")
-        rows.append(
-            Row(
-                method,
-                ", ".join(filter(None, (title, _trained_on(row_cells)))),
-                tuple(places),
-                common,
-                tag,
-                partial,
-                caveats,
-            )
-        )
-    return Table(key, definition.title, metrics, pairs, tuple(rows), tuple(notes))
+    return Table(key, definition.title, metrics, tuple(pairs), tuple(rows), tuple(notes))
+
+
+@dataclass(frozen=True)
+class _Ranked:
+    """A method's result on a test pair, None if it was not run, and its marked values."""
+
+    pair: Pair
+    cell: Cell | None
+    entries: tuple[Entry, ...]
+
+
+def _method_row(params: Params, method: str, results: Sequence[_Ranked], notes: list[str]) -> Row:
+    """Build a method's row from its result on each pair. New footnotes are appended to `notes`."""
+    cells = [result.cell for result in results if result.cell]
+    # A note that all of its results have stands once, beside the method's name.
+    shared_notes = _shared_notes(cells)
+    row_footnotes = footnotes(shared_notes, notes)
+    places = [_place(params, result, shared_notes, notes) for result in results]
+
+    partial = any(cell.partial for cell in cells)
+    caveats: dict[str, None] = {}
+    for cell in cells:
+        caveats |= dict.fromkeys(cell.caveats)
+    warning = PARTIAL if partial else deviations(params, cells)
+    tag = "; ".join(filter(None, (warning, *caveats)))
+    title = titles.title(cells[0]) if cells else ""
+    detail = ", ".join(filter(None, (title, _trained_on(cells))))
+    return Row(method, detail, tuple(places), row_footnotes, tag, partial, tuple(caveats))
+
+
+def _shared_notes(cells: Iterable[Cell]) -> list[str]:
+    """The notes that every applicable one of these results has."""
+    applicable = [cell for cell in cells if cell.applicable]
+    shared = list(applicable[0].notes) if applicable else []
+    for cell in applicable[1:]:
+        shared = [note for note in shared if note in cell.notes]
+    return shared
+
+
+def _place(params: Params, result: _Ranked, shared_notes: list[str], notes: list[str]) -> Place:
+    """A result's values with their published figures, and footnotes other than `shared_notes`."""
+    cell, protocol = result.cell, result.pair.protocol
+    scores = _scores(cell, protocol)
+    if cell is None or scores is None:
+        return Place((), why_missing(cell, protocol))
+    entries = tuple(
+        replace(entry, published=beside(params, cell, protocol, entry, notes))
+        for entry in explained(result.entries, scores, notes)
+    )
+    own_notes = [note for note in cell.notes if note not in shared_notes]
+    return Place(entries, None, footnotes(own_notes + _lossless(scores), notes))
 
 
 def _scores(cell: Cell | None, protocol: str) -> Scores | None:
@@ -389,14 +427,12 @@ def missing(params: Params, pair: Pair, cells: Sequence[Cell]) -> str:
     """List, as text, the methods that have results on other pairs but not on this one, and why."""
     cell_index = find(cells)
     with_results = {cell.method for cell in cells}
-    return named(
-        (
-            method,
-            [why_missing(cell_index.get((method, pair.corpus, pair.degradation)), pair.protocol)],
-        )
-        for method in params.tested
-        if method in with_results
-    )
+    reasons = []
+    for method in params.tested:
+        if method in with_results:
+            cell = cell_index.get((method, pair.corpus, pair.degradation))
+            reasons.append((method, [why_missing(cell, pair.protocol)]))
+    return named(reasons)
 
 
 def rank_scores(
@@ -409,12 +445,16 @@ def rank_scores(
     """
     entries: list[list[Entry]] = [[] for _ in scores]
     for metric in metrics:
-        values = [score.metrics.get(metric.name) if score else None for score in scores]
+        values = [_value(score, metric) for score in scores]
         competing = [None if index in unranked else value for index, value in enumerate(values)]
         for index, mark in enumerate(rank(competing, metric)):
             if scores[index]:
                 entries[index].append(Entry(metric, values[index], mark))
     return [tuple(of_score) for of_score in entries]
+
+
+def _value(scores: ClipScores | None, metric: Heading) -> float | None:
+    return scores.metrics.get(metric.name) if scores else None
 
 
 def partial_among(cells: Iterable[Cell | None]) -> set[int]:
@@ -424,12 +464,13 @@ def partial_among(cells: Iterable[Cell | None]) -> set[int]:
 
 def explained(entries: Iterable[Entry], scores: Scores, notes: list[str]) -> tuple[Entry, ...]:
     """Return the entries with a footnote on each missing value; new footnotes go into `notes`."""
-    return tuple(
-        entry
-        if entry.value is not None
-        else replace(entry, notes=footnotes([_why_skipped(entry.metric, scores)], notes))
-        for entry in entries
-    )
+    with_notes = []
+    for entry in entries:
+        if entry.value is None:
+            reason = _why_skipped(entry.metric, scores)
+            entry = replace(entry, notes=footnotes([reason], notes))
+        with_notes.append(entry)
+    return tuple(with_notes)
 
 
 def _why_skipped(metric: Heading, scores: Scores) -> str:
@@ -484,9 +525,10 @@ def footnotes(texts: Iterable[str], notes: list[str]) -> tuple[int, ...]:
     return tuple(sorted(set(numbers)))
 
 
-def _trained_on(cells: Iterable[Cell | None]) -> str:
-    pairs = sorted({cell.trained_on for cell in cells if cell is not None and cell.trained_on})
-    return "trained on " + ", ".join(pair.replace("/", " · ") for pair in pairs) if pairs else ""
+def _trained_on(cells: Iterable[Cell]) -> str:
+    """A phrase such as `trained on reds · bi_x4`; empty for a method without a training here."""
+    pairs = sorted({cell.trained_on for cell in cells if cell.trained_on})
+    return f"trained on {', '.join(pairs).replace('/', ' · ')}" if pairs else ""
 
 
 def caveats_of(cell: Cell) -> list[str]:
@@ -496,11 +538,11 @@ def caveats_of(cell: Cell) -> list[str]:
 
 def deviations(params: Params, cells: Iterable[Cell | None]) -> str:
     """Describe how the profile and prior of a method's results differ from those of its paper."""
-    results = [cell for cell in cells if cell]
-    profiles = {
-        f"profile {cell.profile}" for cell in results if other_profile(cell, params.methods)
-    }
-    priors = {other for cell in results for other in other_prior(cell)}
+    profiles, priors = set(), set()
+    for cell in filter(None, cells):
+        if other_profile(cell, params.methods):
+            profiles.add(f"profile {cell.profile}")
+        priors.update(other_prior(cell))
     return "; ".join([*sorted(profiles), *sorted(priors)])
 
 
@@ -512,19 +554,21 @@ def scored(
     The pair's own protocol comes first, and the results are in the order of `methods`.
     """
     cell_index = find(cells)
-    applicable = [
-        cell
-        for method in methods
-        if (cell := cell_index.get((method, pair.corpus, pair.degradation))) and cell.applicable
-    ]
-    names = dict.fromkeys(
-        [pair.protocol, *(protocol for cell in applicable for protocol in cell.protocols)]
-    )
-    by_protocol = [
-        (name, [(cell, cell.protocols[name]) for cell in applicable if name in cell.protocols])
-        for name in names
-    ]
-    return [(name, results) for name, results in by_protocol if results]
+    by_protocol: dict[str, list[tuple[Cell, Scores]]] = {pair.protocol: []}
+    for method in methods:
+        cell = cell_index.get((method, pair.corpus, pair.degradation))
+        if cell and cell.applicable:
+            for protocol, scores in cell.protocols.items():
+                by_protocol.setdefault(protocol, []).append((cell, scores))
+    return [(protocol, results) for protocol, results in by_protocol.items() if results]
+
+
+def metrics_in(scores: Iterable[Scores]) -> set[str]:
+    """The names of the metrics that any of these scores has a mean of, or has skipped."""
+    names: set[str] = set()
+    for method_scores in scores:
+        names.update(method_scores.metrics, method_scores.skipped)
+    return names
 
 
 def clip_tables(
@@ -538,42 +582,38 @@ def clip_tables(
 
     At most `limit` clips are listed. A metric that no method was scored by has no column.
     """
-    tables = []
-    for protocol, results in scored(pair, methods, cells):
-        scores = [method_scores for _, method_scores in results]
-        heads = tuple(
-            heading(name)
-            for name in metrics
-            if any(
-                name in method_scores.metrics or name in method_scores.skipped
-                for method_scores in scores
-            )
-        )
-        unranked = partial_among(cell for cell, _ in results)
-        notes: list[str] = []
-        clips = sorted({clip for method_scores in scores for clip in method_scores.clips})
-        rows = [
-            _clip_row(
-                clip, [method_scores.clips.get(clip) for method_scores in scores], heads, unranked
-            )
-            for clip in clips[:limit]
-        ]
-        mean = _clip_row("mean over clips", scores, heads, unranked)
-        places = [
-            replace(place, entries=explained(place.entries, method_scores, notes))
-            for place, method_scores in zip(mean.places, scores, strict=True)
-        ]
-        tables.append(
-            ClipTable(
-                Pair(pair.corpus, pair.degradation, protocol),
-                heads,
-                tuple(cell.method for cell, _ in results),
-                (*rows, replace(mean, places=tuple(places))),
-                tuple(notes),
-                max(0, len(clips) - limit),
-            )
-        )
-    return tables
+    return [
+        _clip_table(replace(pair, protocol=protocol), results, metrics, limit)
+        for protocol, results in scored(pair, methods, cells)
+    ]
+
+
+def _clip_table(
+    pair: Pair, results: Sequence[tuple[Cell, Scores]], metrics: Sequence[str], limit: int
+) -> ClipTable:
+    """Build one of the `clip_tables` from the results that the pair's protocol scored."""
+    scores = [method_scores for _, method_scores in results]
+    present = metrics_in(scores)
+    columns = tuple(heading(name) for name in metrics if name in present)
+    unranked = partial_among(cell for cell, _ in results)
+    clips: set[str] = set()
+    for method_scores in scores:
+        clips.update(method_scores.clips)
+    rows = []
+    for clip in sorted(clips)[:limit]:
+        of_clip = [method_scores.clips.get(clip) for method_scores in scores]
+        rows.append(_clip_row(clip, of_clip, columns, unranked))
+
+    # Only the row of the means says why a value is missing.
+    notes: list[str] = []
+    means = _clip_row("mean over clips", scores, columns, unranked)
+    places = [
+        replace(place, entries=explained(place.entries, method_scores, notes))
+        for place, method_scores in zip(means.places, scores, strict=True)
+    ]
+    rows.append(replace(means, places=tuple(places)))
+    methods = tuple(cell.method for cell, _ in results)
+    return ClipTable(pair, columns, methods, tuple(rows), tuple(notes), max(0, len(clips) - limit))
 
 
 def _clip_row(
@@ -582,10 +622,10 @@ def _clip_row(
     metrics: Sequence[Heading],
     unranked: Container[int],
 ) -> Row:
+    """A row with one clip's scores, or the means, of each method; None where it has none."""
+    places = []
+    for entries in rank_scores(scores, metrics, unranked):
+        places.append(Place(entries) if entries else Place((), "not run"))
     frames = sorted({score.frames for score in scores if score is not None})
-    places = [
-        Place(entries, None if entries else "not run")
-        for entries in rank_scores(scores, metrics, unranked)
-    ]
     noun = "frame" if frames == [1] else "frames"
     return Row(name, f"{' or '.join(map(str, frames))} {noun}", tuple(places))

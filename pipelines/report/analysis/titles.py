@@ -59,6 +59,7 @@ def title(result: Restored) -> str:
     if result.network not in NETWORKS:
         return ""
     small = (result.profile or "").startswith("small") or result.network.endswith("_mini")
-    return NETWORKS[result.network] + (
-        " (small)" if small else " (pretrained)" if result.weights else ""
-    )
+    name = NETWORKS[result.network]
+    if small:
+        return f"{name} (small)"
+    return f"{name} (pretrained)" if result.weights else name

@@ -238,17 +238,17 @@ class TestSet:
 
 
 def _clips(name: str) -> frozenset[str] | tuple[int, ...]:
+    """The names of a published test set's clips, or only their number if they are not listed."""
     clips = testsets.RELEASES[name].clips
     return (clips.count,) if isinstance(clips, Uniform) else frozenset(clips)
 
 
 def _length(name: str) -> int:
+    """The number of frames in all clips of a published test set."""
     clips = testsets.RELEASES[name].clips
-    return (
-        clips.count * clips.shape.frames
-        if isinstance(clips, Uniform)
-        else sum(shape.frames for shape in clips.values())
-    )
+    if isinstance(clips, Uniform):
+        return clips.count * clips.shape.frames
+    return sum(shape.frames for shape in clips.values())
 
 
 _VIMEO = vimeo90k.RELEASE

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+import re
+from collections.abc import Container, Mapping
 
 from pipelines import weights
 from pipelines.clips.corpora import vimeo90k
@@ -59,14 +60,14 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
         return False, "; ".join(reasons)
     trained = _trained_on(cell)
     unstated = [why for part, why in UNPRINTED.items() if part in cell.network.split("_")]
+    if cell.weights:
+        network = f"pretrained weights {cell.weights}"
+    elif unstated:
+        network = f"the published network, {unstated[0]}"
+    else:
+        network = "the published network and recipe"
     grounds = (
-        "the published network and recipe"
-        if not unstated
-        else f"the published network, {unstated[0]}"
-    )
-    grounds = f"pretrained weights {cell.weights}" if cell.weights else grounds
-    grounds = (
-        f"{grounds}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
+        f"{network}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
     )
     convention = _convention(cell.degradation)
     return True, "; ".join(filter(None, (grounds, convention.caveat if convention else "")))
@@ -74,10 +75,15 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
 
 def other_setting(cell: Cell, protocol: str) -> list[str]:
     """List how a result's test set, degradation and protocol differ from those in the papers."""
-    return [reason for why in _DIFFERENCES for reason in why(cell, protocol)]
+    return [
+        *_of_the_test_set(cell, protocol),
+        *_of_the_degradation(cell),
+        *_of_the_protocol(cell, protocol),
+    ]
 
 
 def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
+    """How the clips and frames that a protocol scored differ from the published test set."""
     key = test_set(cell.corpus)
     if key is None:
         return [f"{cell.corpus} is not a published test set"]
@@ -109,7 +115,8 @@ def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
     )
 
 
-def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:
+def _of_the_degradation(cell: Cell) -> list[str]:
+    """How a result's degradation differs from that of the papers."""
     if (test_set(cell.corpus), cell.degradation) == ("videolq", "given"):
         return []
     convention = _convention(cell.degradation)
@@ -119,6 +126,7 @@ def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:
 
 
 def _of_the_protocol(cell: Cell, protocol: str) -> list[str]:
+    """How a protocol differs from that of the papers on the result's test set."""
     key = test_set(cell.corpus)
     scored = protocols.get(protocol)
     if scored.border or scored.skip:
@@ -139,6 +147,7 @@ def _of_the_protocol(cell: Cell, protocol: str) -> list[str]:
 
 
 def _of_the_network(cell: Cell, methods: Methods) -> list[str]:
+    """How a result's profile, training and prior differ from those of its paper."""
     if cell.profile is None:
         return ["the result does not name its profile, evaluate it again"]
     other = other_profile(cell, methods)
@@ -147,6 +156,7 @@ def _of_the_network(cell: Cell, methods: Methods) -> list[str]:
 
 
 def _of_the_training(cell: Cell) -> list[str]:
+    """How a network's training data, precision and initial weights differ from its paper's."""
     training_data = _trained_on(cell)
     if training_data is None:
         return (
@@ -221,33 +231,23 @@ def other_prior(cell: Cell) -> list[str]:
         return [f"masks by {masks['backend']}, not by SAM"]
     sam_weights = masks["weights"]
     points = masks["points_per_side"]
-    differences = (
-        [] if sam_weights == SAM else [f"masks by SAM with the weights {sam_weights}, not {SAM}"]
-    )
-    return differences + (
-        []
-        if points == POINTS
-        else [f"masks of {points} × {points} points, not of {POINTS} × {POINTS}"]
-    )
-
-
-_DIFFERENCES: tuple[Callable[[Cell, str], list[str]], ...] = (
-    _of_the_test_set,
-    _of_the_degradation,
-    _of_the_protocol,
-)
+    differences = []
+    if sam_weights != SAM:
+        differences.append(f"masks by SAM with the weights {sam_weights}, not {SAM}")
+    if points != POINTS:
+        differences.append(f"masks of {points} × {points} points, not of {POINTS} × {POINTS}")
+    return differences
 
 
 def _convention(degradation: str) -> Convention | None:
     """Return the papers' degradation whose recipe has this name at any scale, or None."""
     for convention in CONVENTIONS.values():
         start, placeholder, end = convention.recipe.partition("{scale}")
-        middle = degradation[len(start) : len(degradation) - len(end)]
-        matches = (
-            degradation.startswith(start)
-            and degradation.endswith(end)
-            and middle.replace("_", "", 1).isdigit()
-        )
-        if matches if placeholder else degradation == convention.recipe:
+        if placeholder:
+            # A scale such as 2.5 is written 2_5.
+            pattern = rf"{re.escape(start)}\d+(_\d+)?{re.escape(end)}"
+        else:
+            pattern = re.escape(convention.recipe)
+        if re.fullmatch(pattern, degradation):
             return convention
     return None

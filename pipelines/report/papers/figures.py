@@ -78,7 +78,7 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
         Figure(
             value,
             _text(value, metric),
-            "dB" * (metric == "psnr"),
+            "dB" if metric == "psnr" else "",
             checkpoint.source,
             setting,
             of_file=True,
@@ -94,19 +94,18 @@ def of_weights(name: str) -> dict[str, dict[str, str]]:
     network and training data.
     """
     checkpoint = weights.find(name)
-    reported = {
-        pair: {metric: _text(value, metric) for metric, value in values.items()}
-        for pair, values in checkpoint.reported.items()
-    }
+    reported = {}
+    for pair, values in checkpoint.reported.items():
+        reported[pair] = {metric: _text(value, metric) for metric, value in values.items()}
     if reported or checkpoint.differs or not checkpoint.network or not checkpoint.trained_on:
         return reported
     corpus, _, degradation = checkpoint.trained_on.partition("/")
     for key in {"reds": ("reds4",), "vimeo90k": ("vimeo90k", "vid4", "udm10")}.get(corpus, ()):
+        channel = "rgb" if key in _ON_RGB else "y"
         for metric in _DECIMALS:
-            for figure in published.beside(
-                checkpoint.network, key, degradation, "rgb" if key in _ON_RGB else "y", metric
-            )[:1]:
-                reported.setdefault(f"{key}/{degradation}", {})[metric] = figure.text
+            printed = published.beside(checkpoint.network, key, degradation, channel, metric)
+            if printed:
+                reported.setdefault(f"{key}/{degradation}", {})[metric] = printed[0].text
     return reported
 
 

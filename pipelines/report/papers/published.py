@@ -2,8 +2,8 @@
 
 `published.csv` has every figure from the tables of seven papers as printed, one per line, including
 known misprints, which are marked. It also has the figures of bicubic interpolation that those
-papers lack, and those of the study `rivals`. The report shows figures beside measured values; `comparable` says whether the two have
-the same setting.
+papers lack, and those of the study `rivals`. The report shows figures beside measured values;
+`comparable` says whether the two have the same setting.
 """
 
 from __future__ import annotations
@@ -100,14 +100,16 @@ class Published:
     @property
     def setting(self) -> str:
         """Test set, degradation and channel in words."""
-        parts = [
-            TEST_SETS[self.corpus].title + (f" {self.clip}" if self.clip else "")
-            if self.corpus
-            else "",
-            self.degradation or (f"x{self.scale:g}" if self.scale else ""),
-            {"rgb": "RGB", "y": "Y", "": ""}[self.channel],
-        ]
-        return ", ".join(filter(None, parts))
+        parts = []
+        if self.corpus:
+            parts.append(f"{TEST_SETS[self.corpus].title} {self.clip}".rstrip())
+        if self.degradation:
+            parts.append(self.degradation)
+        elif self.scale:
+            parts.append(f"x{self.scale:g}")
+        if self.channel:
+            parts.append(self.channel.upper())
+        return ", ".join(parts)
 
 
 @functools.cache
@@ -163,6 +165,7 @@ def read(path: Path) -> tuple[Published, ...]:
 
 
 def _figure(row: Mapping[str, str]) -> Published:
+    """Convert a line of the file; raises `ValueError` or `KeyError` if it is damaged."""
     convention = row["degradation"]
     if convention not in ("", *CONVENTIONS):
         raise ValueError(f"degradation {convention!r} is not known")
@@ -171,6 +174,8 @@ def _figure(row: Mapping[str, str]) -> Published:
         if convention
         else ""
     )
+    scale = float(row["scale"]) if row["scale"] else None
+    time_scale = float(row["time_scale"]) if row["time_scale"] else None
     return Published(
         source=row["source"],
         table=row["table"],
@@ -179,8 +184,8 @@ def _figure(row: Mapping[str, str]) -> Published:
         variant=row["variant"],
         corpus=row["corpus"],
         clip=row["clip"],
-        scale=float(row["scale"]) if row["scale"] else None,
-        time_scale=float(row["time_scale"]) if row["time_scale"] else None,
+        scale=scale,
+        time_scale=time_scale,
         degradation=recipe,
         channel=row["channel"],
         metric=row["metric"],
@@ -196,6 +201,7 @@ DOUBTS = ("misprint", "conflict", "assumed", "inferred", "unstated")
 
 
 def _check(figure: Published) -> None:
+    """Raise `ValueError` if a figure has an unknown name, an impossible value or an invalid doubt."""
     for kind, name, known in (
         ("source", figure.source, SOURCES),
         ("metric", figure.metric, QUANTITIES),
@@ -209,7 +215,8 @@ def _check(figure: Published) -> None:
         raise ValueError(f"{figure.metric} is {figure.text} {figure.unit}")
     if not (figure.table and figure.method and figure.name):
         raise ValueError("table, method or name is empty")
-    kinds = [doubt.partition(": ")[0] for doubt in figure.doubt.split("; ")] if figure.doubt else []
+    doubts = figure.doubt.split("; ") if figure.doubt else []
+    kinds = [doubt.partition(": ")[0] for doubt in doubts]
     if any(kind not in DOUBTS for kind in kinds) or kinds != sorted(kinds, key=DOUBTS.index):
         raise ValueError(f"doubt is {figure.doubt!r}")
 
@@ -233,6 +240,7 @@ def beside(
     if (test_set(corpus), degradation) == ("videolq", "given"):
         degradation = "real"
     printed = next((name for name in FAMILIES if metric.startswith(f"{name}_")), metric)
+    # In reverse, so that the first of a paper's duplicates overwrites the others.
     matches = {
         (figure.source, figure.text): figure
         for figure in reversed(load())

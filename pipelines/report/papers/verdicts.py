@@ -55,11 +55,8 @@ class Verdict:
     def __str__(self) -> str:
         if self.kind == "differs":
             metric = metrics.get(self.metric)
-            return (
-                f"differs by {self.difference:+.{metric.decimals}f} {metric.unit}".rstrip().replace(
-                    "-", "−"
-                )
-            )
+            amount = f"{self.difference:+.{metric.decimals}f} {metric.unit}".rstrip()
+            return f"differs by {amount.replace('-', '−')}"
         return self.kind if self.kind == "reproduced" else f"{self.kind}: {self.why}"
 
     def cells(self) -> tuple[str, ...]:
@@ -103,14 +100,15 @@ def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | N
     if is_comparable and figure.misprint:
         is_comparable = False
         why = "the figure is a misprint"
-    tolerance = max(TOLERANCES.get(metric, 0), 0.5 * 10 ** -len(figure.text.partition(".")[2]))
-    kind: Kind = (
-        "not comparable"
-        if not is_comparable
-        else "reproduced"
-        if abs(value - figure.value) <= tolerance + 1e-12
-        else "differs"
-    )
+    printed_decimals = len(figure.text.partition(".")[2])
+    tolerance = max(TOLERANCES.get(metric, 0), 0.5 * 10**-printed_decimals)
+    kind: Kind
+    if not is_comparable:
+        kind = "not comparable"
+    elif abs(value - figure.value) <= tolerance + 1e-12:  # a tie must not depend on rounding
+        kind = "reproduced"
+    else:
+        kind = "differs"
     return Verdict(cell, metric, value, figure, kind, why, tuple(others))
 
 
@@ -121,13 +119,12 @@ def of_results(params: Params, cells: Iterable[Cell]) -> list[Verdict]:
         for cell in cells
         if cell.corpus in params.tests.corpora and cell.degradation in params.tests.degradations
     ]
-    return [
-        verdict
-        for method in params.tested
-        for cell in named
-        if cell.method == method
-        for verdict in of_result(params, cell)
-    ]
+    judged = []
+    for method in params.tested:
+        for cell in named:
+            if cell.method == method:
+                judged += of_result(params, cell)
+    return judged
 
 
 def of_result(params: Params, cell: Cell) -> list[Verdict]:
@@ -136,10 +133,10 @@ def of_result(params: Params, cell: Cell) -> list[Verdict]:
     for protocol in sorted(cell.protocols, key=lambda name: name != cell.lead_protocol):
         for metric in sorted(cell.protocols[protocol].metrics):
             verdict = judge(params, cell, protocol, metric)
-            if verdict and (
-                (metric, verdict.figure) not in by_figure
-                or by_figure[metric, verdict.figure].kind == "not comparable" != verdict.kind
-            ):
+            if verdict is None:
+                continue
+            earlier = by_figure.setdefault((metric, verdict.figure), verdict)
+            if earlier.kind == "not comparable" and verdict.kind != "not comparable":
                 by_figure[metric, verdict.figure] = verdict
     return list(by_figure.values()) or _on_the_other_channel(cell)
 
@@ -147,14 +144,15 @@ def of_result(params: Params, cell: Cell) -> list[Verdict]:
 def count(found: Sequence[Verdict]) -> str:
     """Return a sentence that counts the verdicts of each kind."""
     counts = Counter(verdict.kind for verdict in found)
-    parts = [
-        f"{counts[kind]} {'differ' if kind == 'differs' and counts[kind] != 1 else kind}"
-        for kind in get_args(Kind)
-    ]
+    parts = []
+    for kind in get_args(Kind):
+        word = "differ" if kind == "differs" and counts[kind] != 1 else kind
+        parts.append(f"{counts[kind]} {word}")
     return f"Published figures: {', '.join(parts)}."
 
 
 def _figures(cell: Cell, protocol: str, metric: str) -> list[Figure]:
+    """The published figures for a result's metric that are in the same unit as ours."""
     known = metrics.METRICS.get(metric) or metrics.own.defined().get(metric)
     return [
         figure
@@ -170,8 +168,9 @@ def _on_the_other_channel(cell: Cell) -> list[Verdict]:
     ours = protocols.get(cell.lead_protocol).channel
     theirs = "y" if ours == "rgb" else "rgb"
     why = f"protocol {cell.lead_protocol} scores {ours.upper()}, the figure is of {theirs.upper()}"
-    return [
-        Verdict(cell, metric, value, figure, "not comparable", why)
-        for metric, value in cell.lead.metrics.items()
-        for figure in _figures(cell, theirs, metric)[:1]
-    ]
+    judged = []
+    for metric, value in cell.lead.metrics.items():
+        candidates = _figures(cell, theirs, metric)
+        if candidates:
+            judged.append(Verdict(cell, metric, value, candidates[0], "not comparable", why))
+    return judged

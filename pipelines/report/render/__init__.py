@@ -1,1 +1,12 @@
-"""The report as a page, Markdown, LaTeX and terminal tables."""
+"""Writes what `analysis/` computed in each format. The same results give the same bytes.
+
+Read `page.py` first. It collects the report's content and writes all of its files.
+
+- HTML: `templates.py` fills the `.j2` files, beginning with `page.html.j2`. `charts.py` and
+  `forest.py` draw its SVG, `pictures.py` embeds its images, and `player.py` adds a user's preview.
+- Markdown and terminal: `markdown.py` writes report.md, `formats.py` a suite's table, and
+  `rankings.py` the best methods.
+- For a paper: `latex.py` and `latex_text.py` write tables; `strip.py` and `fonts.py` the figure.
+- `claims.py` writes the verdicts in all formats, and `dvc_metrics.py` the files for `dvc metrics`.
+- `versions.py` lists the software.
+"""

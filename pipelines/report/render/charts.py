@@ -54,6 +54,7 @@ class Series:
 
 
 INK = "#0a0bff"
+"""A placeholder for the page's text colour. matplotlib knows no CSS, so `svg` replaces it."""
 
 
 def mark_colour(index: int) -> str:
@@ -105,14 +106,25 @@ def series(methods: Sequence[str], references: set[str]) -> list[Series]:
 PERCEIVED = ("lpips_alex", "lpips_vgg", "lpips_squeeze", "dists", "niqe")
 """Perceptual metrics, lower is better. The first one that was measured is drawn."""
 
+
+def _seconds_per_frame(cell: Cell) -> float | None:
+    return cell.timing.seconds_per_frame if cell.timing else None
+
+
+def _delay(cell: Cell) -> float | None:
+    return cell.timing.delay if cell.timing else None
+
+
+def _parameters(cell: Cell) -> float | None:
+    return cell.cost.parameters if cell.cost else None
+
+
 COSTS: dict[str, tuple[str, Callable[[Cell], float | None]]] = {
-    "seconds": (
-        "seconds per frame",
-        lambda cell: cell.timing.seconds_per_frame if cell.timing else None,
-    ),
-    "delay": ("seconds of delay", lambda cell: cell.timing.delay if cell.timing else None),
-    "parameters": ("parameters", lambda cell: cell.cost.parameters if cell.cost else None),
+    "seconds": ("seconds per frame", _seconds_per_frame),
+    "delay": ("seconds of delay", _delay),
+    "parameters": ("parameters", _parameters),
 }
+"""For each kind of cost, the label of its axis and a function that reads it; None if unmeasured."""
 
 
 def quality_against_cost(
@@ -244,7 +256,8 @@ def validation(curves: Mapping[str, Points], styles: Sequence[Series], name: str
     lines = []
     for series in styles:
         points = curves.get(series.method, {})
-        if steps := sorted(step for step in points if key in points[step]):
+        steps = sorted(step for step in points if key in points[step])
+        if steps:
             lines.append((steps, [points[step][key] for step in steps], series))
     if not lines:
         return None
@@ -289,7 +302,8 @@ def robustness(
         values = [(x, means.get((series.method, degradation))) for x, degradation in family.of]
         points = [(x, y) for x, y in values if y is not None]
         if len(points) > 1:
-            lines.append(([x for x, _ in points], [y for _, y in points], series))
+            settings, scores = zip(*points, strict=True)
+            lines.append((settings, scores, series))
     if not lines:
         return None
     with style.context(["default", THEME]):
@@ -322,10 +336,10 @@ def _of_method(method: str) -> str:
 def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> tuple[Figure, Axes]:
     """Plot one line per method, labelled at its right end unless there are more than `MOST`."""
     figure = Figure(figsize=(4.0, 2.4))
-    label_widths = (
-        [_width(series.method) for _, _, series in lines] if len(lines) <= MOST else [0.0]
-    )
-    figure.subplots_adjust(right=0.96 - max(label_widths) / (72 * figure.get_figwidth()))
+    labelled = len(lines) <= MOST
+    widest_label = max(_width(series.method) for _, _, series in lines)
+    room_for_labels = widest_label / (72 * figure.get_figwidth()) if labelled else 0.0
+    figure.subplots_adjust(right=0.96 - room_for_labels)
     axes = figure.add_subplot()
     for x, y, series in lines:
         (line,) = axes.plot(x, y, series.line, color=mark_colour(series.colour))
@@ -335,7 +349,7 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
             markevery=max(1, len(x) // 8),
             gid=_of_method(series.method),
         )
-    if len(lines) <= MOST:
+    if labelled:
         height = 72 * figure.get_figheight() * axes.get_position().height
         low, high = axes.get_ylim()
         ends = [(y[-1] - low) / (high - low) for _, y, _ in lines]
@@ -375,17 +389,15 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
     frame = axes.get_window_extent()
     scale = figure.dpi / 72
     height, reach = SMALL * scale, 8 * scale
-    places = [
-        axes.transData.transform((x, y))
-        if x > 0
-        else (frame.x0 + reach, axes.transData.transform((1, y))[1])
-        for x, y, _ in points
-    ]
-    taken = [
-        (x - reach, y - reach, x + reach, y + reach)
-        for (x, y), (cost, _, _) in zip(places, points, strict=True)
-        if cost > 0
-    ]
+    places = []  # in pixels, like all boxes below
+    taken: list[Box] = []
+    for cost, quality, _ in points:
+        if cost > 0:
+            x, y = axes.transData.transform((cost, quality))
+            taken.append((x - reach, y - reach, x + reach, y + reach))
+        else:  # a method without a cost is a horizontal line, labelled at one of its ends
+            x, y = frame.x0 + reach, axes.transData.transform((1, quality))[1]
+        places.append((x, y))
     for (x, y), (cost, _, series) in zip(places, points, strict=True):
         width = _width(series.method) * scale
         sides = [
@@ -424,6 +436,7 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
 
 
 Box = tuple[float, float, float, float]
+"""Left, bottom, right and top."""
 
 
 def _overlap(one: Box, other: Box) -> bool:
@@ -439,6 +452,7 @@ def _short(value: float) -> str:
 
 
 def _label(axes: Axes, horizontal: str, metric: Heading) -> None:
+    """Name both axes, and give them the ticks that all charts share."""
     axes.set_xlabel(horizontal)
     axes.set_ylabel(metric.title)
     axes.tick_params(which="both", length=0)

@@ -27,7 +27,10 @@ def footnotes(found: Sequence[Finding]) -> dict[str, int]:
 
 def legend(found: Sequence[Finding]) -> list[str]:
     """The line that explains `Finding.mark`, if a finding has it."""
-    return [f"{finding.mark} {claims.HOLM}" for finding in found if finding.survives][:1]
+    for finding in found:
+        if finding.survives:
+            return [f"{finding.mark} {claims.HOLM}"]
+    return []
 
 
 def terminal(found: Sequence[Finding]) -> Group:
@@ -80,5 +83,6 @@ def as_csv(found: Sequence[Finding]) -> str:
     text = io.StringIO()
     writer = csv.DictWriter(text, list(records[0]), lineterminator="\n")
     writer.writeheader()
-    writer.writerows({key: as_text(value) for key, value in row.items()} for row in records)
+    for row in records:
+        writer.writerow({key: as_text(value) for key, value in row.items()})
     return text.getvalue()

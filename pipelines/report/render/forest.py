@@ -60,7 +60,7 @@ def plot(found: Sequence[Finding]) -> Markup | None:
             _panel(figure.add_axes((0.4, bottom / height, 0.44, (top - bottom) / height)), rows)
             top = bottom - _AXIS
         keys = {"measured, with its 95 % interval": Line2D([], [], marker="o", color=charts.INK)}
-        if any(row.published is not None for rows in panels.values() for row in rows):
+        if any(finding.effect and finding.published is not None for finding in found):
             keys["published"] = Line2D([], [], **_PUBLISHED)  # type: ignore[arg-type]
         figure.legend(
             keys.values(),

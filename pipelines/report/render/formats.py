@@ -40,53 +40,51 @@ def markdown(table: Table) -> str:
 
     The best value is bold, the second-best underlined.
     """
-
-    def notes(numbers: Iterable[int]) -> str:
-        joined = ", ".join(map(str, numbers))
-        return f" <sup>{joined}</sup>" if joined else ""
-
-    def value(entry: Entry) -> str:
-        text = {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": entry.text}[
-            entry.mark
-        ]
-        if (printed := entry.published) is None:
-            return text + notes(entry.notes)
-        difference = (
-            ""
-            if printed.difference is None
-            else entry.metric.write_difference(printed.difference) + " "
-        )
-        return f"{text}<br>{printed.text} {difference}{printed.sign}{notes(printed.notes)}"
-
-    header = ["method"] + [
-        f"{escape(pair.label)}<br>{escape(metric.label)} "
-        f"({escape(pair.protocol)}){', ' + escape(metric.unit) if metric.unit else ''}"
-        for pair in table.pairs
-        for metric in table.metrics
-    ]
-    rows = []
-    for row in table.shown:
-        cells = [
-            escape(row.name)
-            + notes(row.notes)
-            + "".join(f"<br>{escape(line)}" for line in (row.detail, row.tag) if line)
-        ]
-        for place in row.places:
-            if place.missing:
-                cells += [f"*{escape(place.missing)}*"] + ["–"] * (len(table.metrics) - 1)
-            else:
-                texts = [value(entry) for entry in place.entries]
-                cells += [*texts[:-1], texts[-1] + notes(place.notes)]
-        rows.append(cells)
-    listed = [
+    header = ["method"]
+    for pair in table.pairs:
+        for metric in table.metrics:
+            unit = f", {escape(metric.unit)}" if metric.unit else ""
+            column = f"{escape(metric.label)} ({escape(pair.protocol)}){unit}"
+            header.append(f"{escape(pair.label)}<br>{column}")
+    rows = [_markdown_row(row, len(table.metrics)) for row in table.shown]
+    text = grid(header, rows, len(header) - 1)
+    footer = [
         f"<sup>{number}</sup> {escape(note)}<br>" for number, note in enumerate(table.notes, 1)
     ]
-    listed += [f"Without results: {escape(table.absent)}<br>"] if table.absent else []
-    return "\n".join(
-        [grid(header, rows, len(header) - 1), *listed, ""]
-        if listed
-        else [grid(header, rows, len(header) - 1)]
-    )
+    if table.absent:
+        footer.append(f"Without results: {escape(table.absent)}<br>")
+    return "\n".join([text, *footer, ""]) if footer else text
+
+
+def _markdown_row(row: Row, metrics: int) -> list[str]:
+    """The cells of a method's row: its name, then `metrics` values for each test pair."""
+    name = escape(row.name) + _superscripts(row.notes)
+    cells = [name + "".join(f"<br>{escape(line)}" for line in (row.detail, row.tag) if line)]
+    for place in row.places:
+        if place.missing:
+            cells += [f"*{escape(place.missing)}*"] + ["–"] * (metrics - 1)
+        else:
+            cells += map(_markdown_value, place.entries)
+            cells[-1] += _superscripts(place.notes)
+    return cells
+
+
+def _markdown_value(entry: Entry) -> str:
+    """A marked value, above its published figure if it has one."""
+    marked = {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": entry.text}
+    text = marked[entry.mark]
+    published = entry.published
+    if published is None:
+        return text + _superscripts(entry.notes)
+    text += f"<br>{published.text} "
+    if published.difference is not None:
+        text += f"{entry.metric.write_difference(published.difference)} "
+    return text + published.sign + _superscripts(published.notes)
+
+
+def _superscripts(numbers: Iterable[int]) -> str:
+    joined = ", ".join(map(str, numbers))
+    return f" <sup>{joined}</sup>" if joined else ""
 
 
 def terminal(table: Table, width: int) -> Group:
@@ -97,9 +95,7 @@ def terminal(table: Table, width: int) -> Group:
     """
     heading = Text(table.title, style="bold")
     rows = table.shown
-    pairs = [
-        index for index in range(len(table.pairs)) if any(row.places[index].entries for row in rows)
-    ]
+    pairs = table.scored_pairs
     metrics = len(table.metrics)
     columns = _columns(table, rows, pairs, metrics)
     if metrics > 1 and _width(columns) > width:
@@ -109,33 +105,45 @@ def terminal(table: Table, width: int) -> Group:
     labels = " / ".join(" ".join(filter(None, (metric.label, metric.unit))) for metric in shown)
     protocols = ", ".join(dict.fromkeys(table.pairs[index].protocol for index in pairs))
     heading.append(f" ({labels}; protocol {protocols})", style="not bold")
+    footer = []
+    for note in _footer(table, metrics):
+        footer += [Text(line, style="dim") for line in textwrap.wrap(note, width)]
+    return Group(heading, *_tables_that_fit(columns, width), *footer)
+
+
+def _tables_that_fit(columns: Sequence[Column], width: int) -> list[RichTable]:
+    """Spread the columns over tables of at most `width` characters, each with the first column."""
+    names, *rest = columns
     parts = []
-    rest = columns[1:]
     while rest:
-        count = max(
-            [n for n in range(1, len(rest) + 1) if _width([columns[0], *rest[:n]]) <= width],
-            default=1,
-        )
-        parts.append(_rich_table([columns[0], *rest[:count]]))
+        count = len(rest)
+        while count > 1 and _width([names, *rest[:count]]) > width:
+            count -= 1
+        parts.append(_rich_table([names, *rest[:count]]))
         rest = rest[count:]
+    return parts
+
+
+def _footer(table: Table, metrics: int) -> list[str]:
+    """The paragraphs below a terminal table that shows the first `metrics` metrics.
+
+    They give its footnotes, the methods' warnings, why values are missing, and the hidden metrics.
+    """
+    rows, pairs = table.shown, table.scored_pairs
     footer = [f"[{number}] {table.notes[number - 1]}" for number in _notes_of(rows, pairs, metrics)]
-    footer += filter(None, [named((row.name, [row.tag]) for row in rows)])
-    footer += [
-        f"– {line}"
-        for line in filter(
-            None,
-            [named((row.name, [row.places[index].missing for index in pairs]) for row in rows)],
-        )
-    ]
-    if hidden := table.metrics[metrics:]:
-        footer.append(
-            f"{', '.join(metric.label for metric in hidden)}: in a wider terminal, or in report.md."
-        )
-    return Group(
-        heading,
-        *parts,
-        *(Text(line, style="dim") for note in footer for line in textwrap.wrap(note, width)),
-    )
+    warnings = named((row.name, [row.tag]) for row in rows)
+    if warnings:
+        footer.append(warnings)
+    reasons = []
+    for row in rows:
+        reasons.append((row.name, [row.places[index].missing for index in pairs]))
+    missing = named(reasons)
+    if missing:
+        footer.append(f"– {missing}")
+    hidden = [metric.label for metric in table.metrics[metrics:]]
+    if hidden:
+        footer.append(f"{', '.join(hidden)}: in a wider terminal, or in report.md.")
+    return footer
 
 
 Column = tuple[Text, list[Text]]
@@ -159,6 +167,7 @@ def _columns(table: Table, rows: Sequence[Row], pairs: Sequence[int], metrics: i
 
 
 def _place(place: Place, metrics: int) -> Text:
+    """A method's first `metrics` values on one pair, separated by slashes."""
     if not place.entries:
         return Text("–", style="dim")
     parts = [_entry(entry) for entry in place.entries[:metrics]]
@@ -182,11 +191,11 @@ def _brackets(numbers: Iterable[int]) -> str:
 
 def _width(columns: Sequence[Column]) -> int:
     """The width of a table of these columns, separated by two spaces."""
-    longest = [
-        max(line.cell_len for text in (head, *cells) for line in text.split("\n"))
-        for head, cells in columns
-    ]
-    return sum(longest) + 2 * (len(columns) - 1)
+    total = 2 * (len(columns) - 1)
+    for heading, cells in columns:
+        lines = [*heading.split("\n"), *cells]  # only a heading can have two lines
+        total += max(line.cell_len for line in lines)
+    return total
 
 
 def _rich_table(columns: Sequence[Column]) -> RichTable:
@@ -200,12 +209,14 @@ def _notes_of(rows: Sequence[Row], pairs: Sequence[int], metrics: int) -> list[i
     """The numbers of the footnotes on the displayed values."""
     numbers: set[int] = set()
     for row in rows:
-        places = [row.places[index] for index in pairs]
-        entries = [entry for place in places for entry in place.entries[:metrics]]
-        numbers.update(
-            row.notes, *(place.notes for place in places), *(entry.notes for entry in entries)
-        )
-        numbers.update(*(entry.published.notes for entry in entries if entry.published))
+        numbers.update(row.notes)
+        for index in pairs:
+            place = row.places[index]
+            numbers.update(place.notes)
+            for entry in place.entries[:metrics]:
+                numbers.update(entry.notes)
+                if entry.published:
+                    numbers.update(entry.published.notes)
     return sorted(numbers)
 
 
@@ -213,7 +224,7 @@ def show_tables(params: Params, cells: Sequence[Cell], console: Console) -> None
     """Print the tables of all suites with results, fitted to the width of the console."""
     for key in params.suites:
         table = suite(params, key, cells)
-        if any(place.entries for row in table.rows for place in row.places):
+        if table.shown:
             console.print(terminal(table, console.width))
             console.print()
 

@@ -75,13 +75,13 @@ def _why_missing(table: Table) -> list[str]:
     """The footnotes of the single values that are missing in a table, each once."""
     numbers = set()
     for shown in table.shown:
-        for place in shown.places:
-            for entry in place.entries:
-                numbers.update(entry.notes)
+        for entry in shown.entries:
+            numbers.update(entry.notes)
     return [table.notes[number - 1].rstrip(".") for number in sorted(numbers)]
 
 
 def _caveats(row: Row) -> list[str]:
+    """The keys of `_MARKS` that apply to a row."""
     return [
         caveat for caveat in _MARKS if caveat in row.caveats or (caveat == PARTIAL and row.partial)
     ]

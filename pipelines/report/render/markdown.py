@@ -2,140 +2,208 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from pipelines.report.analysis import facts, footage
 from pipelines.report.analysis.recipes import Item
 from pipelines.report.render import claims, formats
+from pipelines.report.render.formats import escape
+
+Content = Mapping[str, Any]
+"""The template variables of the HTML page, from `page.write`."""
 
 
-def markdown(content: Mapping[str, Any]) -> str:
-    """Render the report as Markdown from `content`, the template variables of the HTML page."""
-    text = formats.escape
-    grid = formats.grid
-    parts = ["# Video super-resolution report\n", content["about"] + "\n"]
-    lead = (
+def markdown(content: Content) -> str:
+    """Render the report as Markdown. Each section below returns its paragraphs, or none."""
+    sections = (
+        _opening,
+        _outdated,
+        _claims,
+        _own_footage,
+        _suites,
+        _viewer_studies,
+        _published_figures,
+        _cost,
+        _priors,
+        _initial_checkpoints,
+        _what_was_run,
+    )
+    parts = []
+    for section in sections:
+        parts += section(content)
+    return "\n".join(parts)
+
+
+def _paragraph(text: str) -> str:
+    return escape(text) + "\n"
+
+
+def _table(header: Sequence[str], rows: Iterable[Sequence[str]], numbers: int = 0) -> str:
+    """Like `formats.grid`, for rows of plain text."""
+    return formats.grid(header, [list(map(escape, row)) for row in rows], numbers)
+
+
+def _opening(content: Content) -> list[str]:
+    """The title, the question, and the answer with its caveats."""
+    sentences = (
         content["caveat"],
         content["sentence"],
-        content["verdicts"] and content["verdict_count"],
+        content["verdict_count"] if content["verdicts"] else "",
         *content["unranked"],
         *content["disagreements"],
         content["unrun"],
     )
-    parts += [text(line) + "\n" for line in lead if line]
-    if content["outdated"]:
-        stale = [list(map(text, row)) for row in content["outdated"]]
+    title = "# Video super-resolution report\n"
+    return [title, content["about"] + "\n", *map(_paragraph, filter(None, sentences))]
+
+
+def _outdated(content: Content) -> list[str]:
+    if not content["outdated"]:
+        return []
+    table = _table(content["outdated_columns"], content["outdated"])
+    return ["## Outdated results\n", content["outdated_count"] + "\n", table]
+
+
+def _claims(content: Content) -> list[str]:
+    if not content["claims"]:
+        return []
+    summary = f"{content['claim_count']} {content['claim_method']}\n"
+    return ["## Claims\n", summary, claims.markdown(content["claims"])]
+
+
+def _own_footage(content: Content) -> list[str]:
+    parts = []
+    for ranking in content["footage"]:
         parts += [
-            "## Outdated results\n",
-            content["outdated_count"] + "\n",
-            grid(content["outdated_columns"], stale),
+            f"## {escape(ranking.title)}\n",
+            _paragraph(ranking.sentence()),
+            _table(ranking.columns, ranking.rows(), numbers=4),
+            _paragraph(ranking.about_time()),
         ]
-    if content["claims"]:
-        parts += [
-            "## Claims\n",
-            f"{content['claim_count']} {content['claim_method']}\n",
-            claims.markdown(content["claims"]),
-        ]
-    parts += [_footage(item) for item in content["footage"]]
+        if ranking.corpus:
+            clips = _table(footage.CLIP_COLUMNS, ranking.clip_rows(), numbers=5)
+            parts += [clips, footage.DISTANCE + "\n"]
+    return parts
+
+
+def _suites(content: Content) -> list[str]:
+    parts = []
     for suite in content["suites"]:
+        parts.append(f"## {escape(suite.title)}\n")
         if not suite.shown:
-            parts += [
-                f"## {text(suite.title)}\n",
-                f"No method of this table was run: {text(suite.absent)}.\n",
-            ]
+            parts.append(f"No method of this table was run: {escape(suite.absent)}.\n")
             continue
-        parts += [
-            f"## {text(suite.title)}\n",
-            formats.markdown(suite),
+        legend = (
             "Means over the clips. The best value is **bold**, "
             "the second-best <ins>underlined</ins>."
-            + (
-                " The published figure is below a value: = in the same setting, ≠ in another.\n"
-                if suite.published
-                else "\n"
-            ),
-        ]
+        )
+        if suite.published:
+            legend += " The published figure is below a value: = in the same setting, ≠ in another."
+        parts += [formats.markdown(suite), legend + "\n"]
+    return parts
+
+
+def _viewer_studies(content: Content) -> list[str]:
+    parts = []
     for study in content["studies"]:
-        parts += [f"## What viewers prefer: {text(study.suite)}\n", text(study.summary) + "\n"]
+        parts += [f"## What viewers prefer: {escape(study.suite)}\n", _paragraph(study.summary)]
         if study.rates:
             parts += [
-                grid(content["study_columns"], [[*map(text, row)] for row in study.rows()]),
-                grid(
-                    ["Metric", "Agrees with the votes"],
-                    [[*map(text, row)] for row in study.metric_rows()],
-                ),
+                _table(content["study_columns"], study.rows()),
+                _table(["Metric", "Agrees with the votes"], study.metric_rows()),
                 content["study_method"] + "\n",
             ]
-    if content["verdicts"]:
-        judged = [list(map(text, item.cells())) for item in content["verdicts"]]
-        parts += [
-            "## Published figures\n",
-            content["tolerance"] + "\n",
-            grid(content["verdict_columns"], judged),
+    return parts
+
+
+def _published_figures(content: Content) -> list[str]:
+    if not content["verdicts"]:
+        return []
+    table = _table(content["verdict_columns"], [item.cells() for item in content["verdicts"]])
+    return ["## Published figures\n", content["tolerance"] + "\n", table]
+
+
+_COST_COLUMNS = (
+    "method",
+    "LR size",
+    "parameters",
+    "GMAC per frame",
+    "GMAC without deformable convolution",
+    "time per frame",
+    "with native kernels",
+    "frames per second, disk to disk",
+    "delay",
+    "on",
+)
+
+
+def _cost(content: Content) -> list[str]:
+    if not content["costs"]:
+        return []
+    table = _table(_COST_COLUMNS, map(_cost_row, content["costs"]))
+    return ["## Cost\n", table, *map(_paragraph, content["real_time"])]
+
+
+def _cost_row(row: facts.CostRow) -> list[str]:
+    """The texts under `_COST_COLUMNS`."""
+    cost, timing = row.cost, row.timing
+    counts = ["–"] * 3  # nothing is counted for an external tool
+    if cost:
+        counts = [
+            f"{cost.parameters:,}",
+            facts.human(cost.gmacs),
+            facts.human(cost.gmacs_without_deform),
         ]
-    if content["costs"]:
-        parts += [
-            "## Cost\n",
-            _costs(content["costs"]),
-            *(text(sentence) + "\n" for sentence in content["real_time"]),
-        ]
-    if content["priors"]:
-        parts.append("## Priors\n")
-        for prior in content["priors"]:
-            stand_in = (
-                f", a classical method instead of {prior.stand_in_for}"
-                if prior.stand_in_for
-                else ""
-            )
-            guides = (
-                f"; guides {', '.join(map(text, prior.experiments))}" if prior.experiments else ""
-            )
-            parts.append(
-                f"- {prior.kind} of {text(prior.pair)}: {text(prior.model)}{stand_in}{guides}"
-            )
-        parts[-1] += "\n"
-    if content["starts"]:
-        parts.append("## Initial checkpoints\n")
-        for start in content["starts"]:
-            used = (
-                f"; used by {', '.join(map(text, start.experiments))}" if start.experiments else ""
-            )
-            parts.append(
-                f"- {text(start.name)} ({text(start.network)}): {text(start.origin)}{used}"
-            )
-        parts[-1] += "\n"
-    parts.append("## What was run\n")
+    return [
+        row.method,
+        f"{timing.lr[1]} × {timing.lr[0]}",
+        *counts,
+        facts.duration(timing.seconds_per_frame),
+        facts.duration(timing.native_seconds),
+        facts.human(timing.throughput),
+        facts.duration(timing.delay),
+        timing.place,
+    ]
+
+
+def _priors(content: Content) -> list[str]:
+    lines = []
+    for prior in content["priors"]:
+        line = f"- {prior.kind} of {escape(prior.pair)}: {escape(prior.model)}"
+        if prior.stand_in_for:
+            line += f", a classical method instead of {prior.stand_in_for}"
+        if prior.experiments:
+            line += f"; guides {escape(', '.join(prior.experiments))}"
+        lines.append(line + "\n")
+    return ["## Priors\n", "".join(lines)] if lines else []
+
+
+def _initial_checkpoints(content: Content) -> list[str]:
+    lines = []
+    for start in content["starts"]:
+        line = f"- {escape(start.name)} ({escape(start.network)}): {escape(start.origin)}"
+        if start.experiments:
+            line += f"; used by {escape(', '.join(start.experiments))}"
+        lines.append(line + "\n")
+    return ["## Initial checkpoints\n", "".join(lines)] if lines else []
+
+
+def _what_was_run(content: Content) -> list[str]:
+    parts = ["## What was run\n"]
     if content["recipes"]:
         parts.append(_degradations(content["recipes"]))
     if content["trained"]:
+        header = ["experiment", "method", "trained on", "initialised from", "recipe"]
         rows = [
-            [
-                text(item.name),
-                text(item.method),
-                text(item.pair),
-                text(item.start),
-                text(item.recipe),
-            ]
-            for item in content["trained"]
+            (row.name, row.method, row.pair, row.start, row.recipe) for row in content["trained"]
         ]
-        parts.append(
-            grid(["experiment", "method", "trained on", "initialised from", "recipe"], rows)
-        )
-    parts.append(
-        grid(
-            ["program", "version"],
-            [[text(name), text(version)] for name, version in content["versions"].items()],
-        )
-    )
+        parts.append(_table(header, rows))
+    parts.append(_table(["program", "version"], content["versions"].items()))
     if content["inputs"]:
-        parts.append(
-            grid(
-                ["input", "DVC digest"],
-                [[text(path), f"`{digest}`"] for path, digest in content["inputs"]],
-            )
-        )
-    return "\n".join(parts)
+        digests = [(escape(path), f"`{digest}`") for path, digest in content["inputs"]]
+        parts.append(formats.grid(["input", "DVC digest"], digests))
+    return parts
 
 
 def _degradations(outlines: Mapping[str, Sequence[Item]]) -> str:
@@ -143,9 +211,9 @@ def _degradations(outlines: Mapping[str, Sequence[Item]]) -> str:
     lines = []
     for name, steps in outlines.items():
         if len(steps) == 1 and not steps[0].parts:
-            lines.append(f"- **{formats.escape(name)}**: {formats.escape(steps[0].text)}")
+            lines.append(f"- **{escape(name)}**: {escape(steps[0].text)}")
             continue
-        lines.append(f"- **{formats.escape(name)}**:")
+        lines.append(f"- **{escape(name)}**:")
         for number, step in enumerate(steps, 1):
             lines += _list_item(step, f"  {number}. ")
     return "\n".join(lines) + "\n"
@@ -153,55 +221,7 @@ def _degradations(outlines: Mapping[str, Sequence[Item]]) -> str:
 
 def _list_item(item: Item, marker: str) -> list[str]:
     """The lines of an item and its parts. `marker` is the item's indentation and bullet or number."""
-    lines = [marker + formats.escape(item.text)]
+    lines = [marker + escape(item.text)]
     for part in item.parts:
         lines += _list_item(part, " " * len(marker) + "- ")
     return lines
-
-
-def _footage(ranking: footage.Footage) -> str:
-    text = formats.escape
-    grid = formats.grid
-    parts = [f"## {text(ranking.title)}\n", text(ranking.sentence()) + "\n"]
-    parts += [
-        grid(ranking.columns, [list(map(text, row)) for row in ranking.rows()], 4),
-        text(ranking.about_time()) + "\n",
-    ]
-    if ranking.corpus:
-        parts += [
-            grid(footage.CLIP_COLUMNS, [list(map(text, row)) for row in ranking.clip_rows()], 5),
-            footage.DISTANCE + "\n",
-        ]
-    return "\n".join(parts)
-
-
-def _costs(costs: Sequence[facts.CostRow]) -> str:
-    text = formats.escape
-    rows = [
-        [
-            text(row.method),
-            f"{row.timing.lr[1]} × {row.timing.lr[0]}",
-            f"{row.cost.parameters:,}" if row.cost else "–",
-            facts.human(row.cost.gmacs if row.cost else None),
-            facts.human(row.cost.gmacs_without_deform if row.cost else None),
-            facts.duration(row.timing.seconds_per_frame),
-            facts.duration(row.timing.native_seconds),
-            facts.human(row.timing.throughput),
-            facts.duration(row.timing.delay),
-            text(row.timing.place),
-        ]
-        for row in costs
-    ]
-    header = [
-        "method",
-        "LR size",
-        "parameters",
-        "GMAC per frame",
-        "GMAC without deformable convolution",
-        "time per frame",
-        "with native kernels",
-        "frames per second, disk to disk",
-        "delay",
-        "on",
-    ]
-    return formats.grid(header, rows)

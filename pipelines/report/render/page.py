@@ -121,7 +121,10 @@ def write(
     cells = [cell for cell in results if (cell.method, cell.corpus, cell.degradation) in named]
     cells.sort(key=lambda cell: methods.index(cell.method))
     stale = outdated.rows(params, cells)
-    warnings = "".join(f"% {' '.join(line.split())}\n" for line in outdated.lines(params, cells))
+    # A table that is pasted into a paper must itself say which results it leaves out.
+    latex_comments = "".join(
+        f"% {' '.join(line.split())}\n" for line in outdated.lines(params, cells)
+    )
     cells = current(cells)
     content = _content(params, methods, cells, versions)
     content |= {
@@ -133,19 +136,20 @@ def write(
         "outdated_columns": outdated.COLUMNS,
         "outdated_count": outdated.count(stale),
     }
-    scripts = ("viewer.js.j2", "picker.js.j2", *["player.js.j2"] * bool(preview))
+    scripts = ["viewer.js.j2", "picker.js.j2"]
+    if preview:
+        scripts.append("player.js.j2")
     page = templates.render(
         "page.html.j2",
         scripts,
         content | {"preview": preview, "preview_folder": f"../{player.FOLDER}"},
     )
-    out.mkdir(parents=True, exist_ok=True)
     _write(out / "index.html", page)
     _write(out / "report.md", markdown(content))
     _write(out / "results.csv", overview.csv(params, tables.tested_pairs(params), methods, cells))
-    for table in filter(lambda table: table.shown, content["suites"]):
-        (out / "latex").mkdir(exist_ok=True)
-        _write(out / "latex" / f"{table.key}.tex", warnings + latex(table))
+    for table in content["suites"]:
+        if table.shown:
+            _write(out / "latex" / f"{table.key}.tex", latex_comments + latex(table))
     if stale:
         _write(out / "outdated.csv", outdated.as_csv(stale))
     if content["claims"]:
@@ -153,10 +157,16 @@ def write(
         _write(out / "claims.tex", claim_tables.as_latex(content["claims"]))
     if content["forest"]:
         _write(out / "claims.svg", forest.standalone(content["forest"]))
-    groups = (content[key] for key in ("perceived", "robust", "validations"))
-    for chart in filter(None, itertools.chain([content["leading"]], *content["costly"], *groups)):
+    all_charts = [content["leading"]] if content["leading"] else []
+    for group in (
+        *content["costly"],
+        content["perceived"],
+        content["robust"],
+        content["validations"],
+    ):
+        all_charts += group
+    for chart in all_charts:
         name = "-".join(re.findall(r"\w+", f"{chart.title} {chart.shows}".lower()))
-        (out / "charts").mkdir(exist_ok=True)
         _write(out / "charts" / f"{name}.svg", forest.standalone(chart.chart))
     dvc_metrics.write(cells, params, out / "dvc")
 
@@ -168,26 +178,28 @@ def _content(
     closed_form = {name for name, baseline in params.baselines.items() if not baseline.weights}
     pairs = tables.tested_pairs(params)
     styles = charts.series(methods, closed_form)
-    tested = [
-        (
-            pair,
-            [
-                cell
-                for cell in cells
-                if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
-                and cell.applicable
-            ],
-        )
-        for pair in pairs
-    ]
+    applicable = [cell for cell in cells if cell.applicable]
+    tested = [(pair, tables.on_pair(applicable, pair)) for pair in pairs]
     groups = answer.by_metric(params, cells)
-    rankings = next(iter(groups), [])
-    leading = {each.pair: each.metric for group in reversed(groups) for each in group}
+    rankings = groups[0] if groups else []
+    # A pair that several metrics rank is charted by the first of them.
+    leading: dict[tables.Pair, tables.Heading] = {}
+    for ranking in itertools.chain(*groups):
+        leading.setdefault(ranking.pair, ranking.metric)
     judged = verdicts.of_results(params, cells)
     costly = _cost_charts(tested, styles, leading)
     costs = facts.costs(methods, cells)
     findings = claims.findings(params, cells)
     run = facts.behind(params, cells)
+    headline, sentence = "", ""
+    if rankings:
+        headline, sentence = answer.headline(rankings), answer.sentence(rankings)
+    suites = [tables.suite(params, key, cells) for key in params.suites]
+    sections = []
+    for index, album in enumerate(pictures.albums(tested)):
+        pair, pair_cells = tested[index]
+        sections.append(_section(f"pair-{index}", params, pair, pair_cells, cells, styles, album))
+    with_scores = {cell.method for cell in applicable}
     return {
         "about": answer.QUESTION,
         "claims": findings,
@@ -201,10 +213,10 @@ def _content(
         "distance": footage.DISTANCE,
         "answers": rankings,
         "answer_groups": groups,
-        "headline": answer.headline(rankings) if rankings else "",
+        "headline": headline,
         "disagreements": answer.disagreements(params, cells),
         "unranked": answer.unranked(params, cells),
-        "sentence": answer.sentence(rankings) if rankings else "",
+        "sentence": sentence,
         "caveat": " ".join([*leaks.sentences(cells), answer.caveat(rankings)]).strip(),
         "verdicts": judged,
         "verdict_count": verdicts.count(judged),
@@ -214,8 +226,8 @@ def _content(
         "gained": answer.gained,
         "highlight": _highlight(rankings, cells),
         "unrun": answer.missing(params, cells),
-        "choices": _choices(pairs, cells),
-        "suites": [tables.suite(params, key, cells) for key in params.suites],
+        "choices": _choices(tested, applicable),
+        "suites": suites,
         "psnr": tables.heading("psnr"),
         "room": {
             "pictures": pictures.PICTURES // 1_000_000,
@@ -226,17 +238,8 @@ def _content(
         "leading": _pop_leading_chart(rankings, costly),
         "perceived": _perception_charts(tested, styles),
         "robust": _robustness_charts(params, cells, styles),
-        "shown": [
-            _section(f"pair-{index}", params, pair, on_pair, cells, styles, album)
-            for index, ((pair, on_pair), album) in enumerate(
-                zip(tested, pictures.albums(tested), strict=True)
-            )
-        ],
-        "styles": [
-            style
-            for style in styles
-            if any(cell.method == style.method and cell.applicable for cell in cells)
-        ],
+        "shown": sections,
+        "styles": [style for style in styles if style.method in with_scores],
         "elsewhere": facts.elsewhere(params, methods, cells),
         "costs": costs,
         "real_time": facts.real_time(costs),
@@ -251,32 +254,25 @@ def _content(
     }
 
 
-def _choices(
-    pairs: Sequence[tables.Pair], cells: Sequence[Cell]
-) -> list[tuple[str, str, list[str]]]:
-    """Return the page's filters, each as (name, label, values)."""
-    applicable = [cell for cell in cells if cell.applicable]
-    tested = [
-        pair
-        for pair in pairs
-        if any(
-            (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
-            for cell in applicable
-        )
+def _choices(tested: Tested, applicable: Sequence[Cell]) -> list[tuple[str, str, list[str]]]:
+    """Return the page's filters, each as (name, label, values), for the `applicable` results."""
+    corpora, degradations = [], []
+    for pair, cells in tested:
+        if cells:
+            corpora.append(pair.corpus)
+            degradations.append(pair.degradation)
+    scored: set[str] = set()
+    for cell in applicable:
+        for scores in cell.protocols.values():
+            scored.update(scores.metrics)
+    methods = [cell.method for cell in applicable]
+    metrics = [metric.name for metric in tables.headings(scored)]
+    return [
+        ("corpus", "Footage", list(dict.fromkeys(corpora))),
+        ("degradation", "Degradations", list(dict.fromkeys(degradations))),
+        ("method", "Methods", list(dict.fromkeys(methods))),
+        ("metric", "Metrics", metrics),
     ]
-    metrics = {
-        metric
-        for cell in applicable
-        for scores in cell.protocols.values()
-        for metric in scores.metrics
-    }
-    values = {
-        ("corpus", "Footage"): [pair.corpus for pair in tested],
-        ("degradation", "Degradations"): [pair.degradation for pair in tested],
-        ("method", "Methods"): [cell.method for cell in applicable],
-        ("metric", "Metrics"): [metric.name for metric in tables.headings(metrics)],
-    }
-    return [(kind, label, list(dict.fromkeys(names))) for (kind, label), names in values.items()]
 
 
 def _highlight(
@@ -300,14 +296,17 @@ def _highlight(
 
 
 def _write(path: Path, text: str) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text, encoding="utf-8", newline="\n")
 
 
 def _drawn(candidates: Iterable[Chart]) -> list[Chart]:
+    """The charts that had enough data to be drawn."""
     return [candidate for candidate in candidates if candidate.chart is not None]
 
 
-def _of(pair: tables.Pair) -> dict[str, str]:
+def _filter_keys(pair: tables.Pair) -> dict[str, str]:
+    """What the page's filters know a test pair's chart by; see `Chart.of`."""
     return {"corpus": pair.corpus, "degradation": pair.degradation}
 
 
@@ -315,26 +314,21 @@ def _cost_charts(
     tested: Tested, styles: Sequence[charts.Series], leading: Mapping[tables.Pair, tables.Heading]
 ) -> list[list[Chart]]:
     """The `leading` metric against each cost: a list of charts per cost, one chart per test pair."""
-    drawn = [
-        [
-            Chart(
-                pair.label,
-                f"{leading[pair].label} against {label}",
-                _of(pair),
-                charts.quality_against_cost(
-                    pair, cells, styles, cost, f"{cost}-{index}", leading[pair].name
-                ),
-            )
-            for index, (pair, cells) in enumerate(tested)
-            if pair in leading
-        ]
-        for cost, label in (
-            ("seconds", "latency"),
-            ("delay", "delay"),
-            ("parameters", "parameters"),
-        )
-    ]
-    return [nonempty for group in drawn if (nonempty := _drawn(group))]
+    groups = []
+    for cost, label in ("seconds", "latency"), ("delay", "delay"), ("parameters", "parameters"):
+        group = []
+        for index, (pair, cells) in enumerate(tested):
+            metric = leading.get(pair)
+            if metric is None:
+                continue
+            name = f"{cost}-{index}"
+            svg = charts.quality_against_cost(pair, cells, styles, cost, name, metric.name)
+            if svg is not None:
+                shows = f"{metric.label} against {label}"
+                group.append(Chart(pair.label, shows, _filter_keys(pair), svg))
+        if group:
+            groups.append(group)
+    return groups
 
 
 def _validation_charts(
@@ -356,7 +350,7 @@ def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[
         Chart(
             pair.label,
             "PSNR against perceptual quality",
-            _of(pair),
+            _filter_keys(pair),
             charts.perception_against_distortion(pair, cells, styles, f"perceived-{index}"),
         )
         for index, (pair, cells) in enumerate(tested)
@@ -370,19 +364,12 @@ def _pop_leading_chart(
 
     It plots quality against the first cost, on the test pair of the first ranking.
     """
-    place = (
-        next(
-            (
-                i
-                for i, chart in enumerate(costly[0])
-                if rankings and chart.of == _of(rankings[0].pair)
-            ),
-            None,
-        )
-        if costly
-        else None
-    )
-    return None if place is None else costly[0].pop(place)
+    if not rankings or not costly:
+        return None
+    for index, chart in enumerate(costly[0]):
+        if chart.of == _filter_keys(rankings[0].pair):
+            return costly[0].pop(index)
+    return None
 
 
 def _robustness_charts(
@@ -392,13 +379,10 @@ def _robustness_charts(
     drawn: list[Chart] = []
     for corpus, test in params.tests.corpora.items():
         for family in families.families(params.recipes, params.tests.degradations):
-            metrics = dict.fromkeys(
-                name
-                for _, degradation in family.of
-                for name in tables.shown_metrics(
-                    params, tables.Pair(corpus, degradation, test.protocols[0])
-                )
-            )
+            metrics: set[str] = set()
+            for _, degradation in family.of:
+                pair = tables.Pair(corpus, degradation, test.protocols[0])
+                metrics.update(tables.shown_metrics(params, pair))
             for metric in tables.headings(metrics):
                 chart = charts.robustness(
                     corpus, test.protocols[0], family, metric, cells, styles, f"robust-{len(drawn)}"
@@ -417,17 +401,17 @@ def _section(
     styles: Sequence[charts.Series],
     album: pictures.Album,
 ) -> Section:
+    """Collect what the page shows for one test pair.
+
+    `pair_cells` are its applicable results, and `cells` those on all pairs. `anchor` is the prefix
+    of the section's ids.
+    """
     methods = [style.method for style in styles]
-    clips = pictures.few(
-        sorted(
-            {
-                clip
-                for cell in pair_cells
-                for scores in cell.protocols.values()
-                for clip in scores.clips
-            }
-        )
-    )
+    scored_clips: set[str] = set()
+    for cell in pair_cells:
+        for scores in cell.protocols.values():
+            scored_clips.update(scores.clips)
+    clips = pictures.few(sorted(scored_clips))
     frames = {cell.method: cell.frames() for cell in pair_cells}
     drawn = [
         Chart(

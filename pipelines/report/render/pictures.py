@@ -96,25 +96,15 @@ def albums(
     Raises:
         VSRError: a sample is damaged, or its size differs from the ground truth.
     """
-    samples = [[cell.samples() for cell in cells] for _, cells in shown]
-    clips = [
-        few(sorted({clip for by_clip in pair_samples for clip in by_clip}))
-        for pair_samples in samples
-    ]
+    samples = [_samples_by_clip(cells) for _, cells in shown]
+    clips = [few(sorted(by_clip)) for by_clip in samples]
     built = [Album() for _ in shown]
     for place in range(CLIPS):
-        for (pair, cells), pair_samples, names, album in zip(
-            shown, samples, clips, built, strict=True
-        ):
+        for (pair, _), by_clip, names, album in zip(shown, samples, clips, built, strict=True):
             if place >= len(names):
                 continue
             clip = names[place]
-            folders = {
-                by_clip[clip]: cell
-                for cell, by_clip in zip(cells, pair_samples, strict=True)
-                if clip in by_clip
-            }
-            viewer, room = _viewer(pair, clip, folders, videos, place < FILMED)
+            viewer, room = _viewer(pair, clip, by_clip[clip], videos, place < FILMED)
             weight = len(viewer.whole) + sum(
                 len(tile.source) for tile in (*viewer.tiles, *viewer.profiles, *viewer.invented)
             )
@@ -124,6 +114,15 @@ def albums(
             pictures, videos = pictures - weight, room
             album.viewers.append(viewer)
     return built
+
+
+def _samples_by_clip(cells: Sequence[Cell]) -> dict[str, dict[Path, Cell]]:
+    """For each clip, the folders of its sample images, each with the result that it belongs to."""
+    by_clip: dict[str, dict[Path, Cell]] = {}
+    for cell in cells:
+        for clip, folder in cell.samples().items():
+            by_clip.setdefault(clip, {})[folder] = cell
+    return by_clip
 
 
 @dataclass(frozen=True)
@@ -204,7 +203,9 @@ def _viewer(
     top, left = busiest_window([truth, *(picture for _, picture, _ in frames)], side)
     rows, columns = around(top, side, height, REGION[0]), around(left, side, width, REGION[1])
     lr = enlarge(read(folders[0] / "lr.png"), height, width)
-    frames = [("LR", lr, None), *frames, *[("ground truth", truth, None)] * has_truth]
+    frames.insert(0, ("LR", lr, None))
+    if has_truth:
+        frames.append(("ground truth", truth, None))
     videos = []
     without = []
     for folder, cell in samples.items():
@@ -298,6 +299,7 @@ def busiest_window(pictures: Sequence[Picture], side: int) -> tuple[int, int]:
         [(picture.astype(np.int64) @ np.array([77, 150, 29])) >> 8 for picture in pictures]
     )
     spread = len(pictures) * (luma**2).sum(0) - luma.sum(0) ** 2
+    # A summed-area table gives the sum over any window from its four corners.
     total = np.pad(spread.cumsum(0).cumsum(1), ((1, 0), (1, 0)))
     tops = np.arange(0, luma.shape[1] - side + 1, STEP)
     lefts = np.arange(0, luma.shape[2] - side + 1, STEP)

@@ -85,12 +85,13 @@ def _table(found: Sequence[Answer], width: int) -> Table:
         pair_label = ranking.pair.degradation if one_corpus else ranking.pair.label
         for place, contender in places:
             emphasis = "bold" if place in (BEST, RECOMMENDED) else ""
+            gain = answer.gained(ranking.metric, contender.gain) if contender.gain else ""
             cells = [
                 Text(pair_label if place == BEST else ""),
                 Text(place, style=emphasis),
                 Text(contender.label, style=emphasis),
                 Text(ranking.metric.write(contender.value)),
-                Text(answer.gained(ranking.metric, contender.gain) if contender.gain else ""),
+                Text(gain),
                 *map(Text, _costs(contender.cell)),
             ]
             table.add_row(*cells[: len(headings)])

@@ -32,6 +32,7 @@ from pipelines.evaluation.protocols import PROTOCOLS
 from pipelines.metrics import METRICS
 from pipelines.params import references
 from pipelines.params.degradations import step_classes
+from pipelines.params.protocols import OwnProtocol
 from pipelines.weights.registry import REGISTRY, network_weights
 from pipelines.workspace import studies
 
@@ -198,6 +199,8 @@ def _check_names(kind: str, values: Iterable[str]) -> None:
     counts.
     """
     for name in (value.partition("@")[0] for value in values):
+        if kind == "protocol" and OwnProtocol.from_name(name):
+            continue
         if not _is_placeholder(name) and not re.search(r"/|\.[a-z]+$", name):
             assert name in _names()[kind], f"there is no {kind} {name}"
 

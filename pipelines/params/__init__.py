@@ -3,6 +3,16 @@
 The file is validated before any work starts. No default here changes a result: params.yaml states
 every value that DVC has to track. Map keys become names of stages, folders and MLflow tags, so they
 are lower-case words joined by `_`.
+
+Read `Params` and `load` below first. `load` works in four steps:
+
+1. `yaml_files.py` reads params.yaml and the recipe files.
+2. `inheritance.py` completes the recipes that inherit from others.
+3. pydantic validates each entry, and `faults.py` turns its errors into sentences.
+4. `references.py` checks the names that entries use, and `controls.py` that claims are fair.
+
+Most other files are the schema of one kind of entry, such as `corpora.py` or `methods.py`, built on
+the types of `base.py`. `cells.py` and `splits.py` derive from valid params which work is needed.
 """
 
 from __future__ import annotations
@@ -215,14 +225,11 @@ class Params(Strict):
         It is `<group>@<method>-<key>-…`, with `_baseline` or `_external` after the group for such
         methods.
         """
-        suffix = (
-            "_baseline"
-            if method in self.baselines
-            else "_external"
-            if method in self.externals
-            else ""
-        )
-        return f"{group}{suffix}@{'-'.join((method, *keys))}"
+        if method in self.baselines:
+            group += "_baseline"
+        elif method in self.externals:
+            group += "_external"
+        return f"{group}@{'-'.join((method, *keys))}"
 
 
 def find() -> Path:

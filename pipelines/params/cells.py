@@ -33,11 +33,12 @@ class Selection:
 
     def stages(self, loaded: Params) -> set[str]:
         """The names of all these stages."""
-        return {
-            *(name for cell in self.cells for name in _of_cell(loaded, cell)),
-            *(loaded.stage("measure", *each) for each in self.measured),
-            *self.stores,
-        }
+        names = set(self.stores)
+        for cell in self.cells:
+            names.update(_of_cell(loaded, cell))
+        for method, corpus in self.measured:
+            names.add(loaded.stage("measure", method, corpus))
+        return names
 
 
 def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
@@ -47,19 +48,17 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
     params.yaml cannot give a stage are ignored.
     """
     suites = [*loaded.suites.values(), *map(loaded.suite_of, loaded.claims)]
-    named = {
-        cell
-        for suite in (suites if loaded.cells == "named" else ())
-        for cell in product(suite.methods, suite.corpora, suite.degradations)
-    }
+    named: set[Cell] = set()
+    if loaded.cells == "named":
+        for suite in suites:
+            named.update(product(suite.methods, suite.corpora, suite.degradations))
+    # A method that no suite or claim names is tested on every pair.
     restricted = {method for method, _, _ in named}
-    cells = [
-        cell
-        for cell in product(loaded.tested, loaded.tests.corpora, loaded.tests.degradations)
-        if cell in named
-        or cell[0] not in restricted
-        or any(name in targets for name in _of_cell(loaded, cell))
-    ]
+    cells = []
+    for cell in product(loaded.tested, loaded.tests.corpora, loaded.tests.degradations):
+        is_wanted = cell in named or cell[0] not in restricted
+        if is_wanted or any(stage in targets for stage in _of_cell(loaded, cell)):
+            cells.append(cell)
     tested = {cell[:2] for cell in cells}
     measured = [
         each
@@ -71,16 +70,19 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
 
 def possible_stores(loaded: Params) -> dict[str, str]:
     """Map every stage that could make LR clips or priors to its corpus."""
-    return {
-        **{
-            _lr_stage(corpus, degradation): corpus
-            for corpus in loaded.corpora
-            for degradation in (GIVEN, IN_STEP, *loaded.degradations)
-        },
-        **{f"masks@{key}": entry.corpus for key, entry in loaded.masks.items()},
-        **{f"flows@{key}": entry.corpus for key, entry in loaded.flows.items()},
-        **{stage: entry.corpus for stage, entry in own_prior_stages(loaded).items()},
-    }
+    corpora = {}
+    for corpus, degradation in product(loaded.corpora, (GIVEN, IN_STEP, *loaded.degradations)):
+        corpora[_lr_stage(corpus, degradation)] = corpus
+    for stage, entry in (_listed_prior_stages(loaded) | own_prior_stages(loaded)).items():
+        corpora[stage] = entry.corpus
+    return corpora
+
+
+def _listed_prior_stages(loaded: Params) -> dict[str, FramesPrior]:
+    """Map the stage of each entry of `masks` and `flows` to that entry."""
+    masks = {f"masks@{key}": entry for key, entry in loaded.masks.items()}
+    flows = {f"flows@{key}": entry for key, entry in loaded.flows.items()}
+    return masks | flows
 
 
 def own_prior_stages(loaded: Params) -> dict[str, FramesPrior]:
@@ -94,6 +96,7 @@ def own_prior_stages(loaded: Params) -> dict[str, FramesPrior]:
 
 
 def _of_cell(loaded: Params, cell: Cell) -> tuple[str, str]:
+    """The names of a cell's stages `restore` and `score`."""
     return loaded.stage("restore", *cell), loaded.stage("score", *cell)
 
 
@@ -110,25 +113,27 @@ def _readers(loaded: Params, cells: list[Cell]) -> Iterator[tuple[str, Pair, boo
     """
     for method, corpus, degradation in cells:
         yield method, (corpus, degradation), False
-    initial = {
-        *(each.start for each in loaded.experiments.values()),
-        *(each.start for each in loaded.latents.values()),
-        *(name for each in loaded.joins.values() for name in (each.first, each.second)),
-    }
+    initial = {each.start for each in loaded.experiments.values()}
+    initial.update(each.start for each in loaded.latents.values())
+    for join in loaded.joins.values():
+        initial.update((join.first, join.second))
     for name, each in loaded.experiments.items():
         trains = loaded.methods[each.method][each.profile].training is not None
         yield name, (each.corpus, each.degradation), trains or name in initial
 
 
 def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict[str, Split | None]:
-    """Compute `Selection.stores`."""
+    """Find the stages of LR clips and priors that the cells, the trainings and the targets read.
+
+    Each comes with the only split that it has to make, or None for all clips.
+    """
     possible = possible_stores(loaded)
-    priors = {f"masks@{key}": entry for key, entry in loaded.masks.items()}
-    priors |= {f"flows@{key}": entry for key, entry in loaded.flows.items()}
+    priors = _listed_prior_stages(loaded)
     listed_priors = list(priors)  # a user's own prior is computed only where a method reads it
     priors |= own_prior_stages(loaded)
     computing = {(each.prior, each.corpus, each.degradation): name for name, each in priors.items()}
     taken = {name: getattr(each, "prior", "") for name, each in loaded.tested.items()}
+    # For each stage that is read: whether any reader needs all of its splits.
     whole = dict.fromkeys(targets, True)
 
     def read(stage: str, all_splits: bool) -> None:
@@ -151,11 +156,11 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
             read(stage, False)
         if stage in whole and entry.degradation:
             read(_lr_stage(entry.corpus, entry.degradation), whole[stage])
-    return {
-        stage: None if whole[stage] else _tested_split(loaded, corpus)
-        for stage, corpus in possible.items()
-        if stage in whole
-    }
+    stores: dict[str, Split | None] = {}
+    for stage, corpus in possible.items():
+        if stage in whole:
+            stores[stage] = None if whole[stage] else _tested_split(loaded, corpus)
+    return stores
 
 
 def _tested_split(loaded: Params, corpus: str) -> Split | None:

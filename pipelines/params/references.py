@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from pipelines.params import controls
@@ -13,7 +14,7 @@ from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
-    from pipelines.params import Params
+    from pipelines.params import Baseline, Experiment, Params, Test
 
 SCRATCH = "scratch"
 """The `start` of experiments that begin with random weights."""
@@ -46,7 +47,7 @@ def check(params: Params) -> None:
     ):
         with _collect_errors(errors):
             part(params, errors)
-    scored = {metric for test in params.tests.corpora.values() for metric in test.metrics}
+    scored = _metrics_of(params.tests.corpora.values())
     for metric in params.margins:
         with _collect_errors(errors):
             _check_known("metric of tests.corpora", metric, scored, "margins")
@@ -56,6 +57,14 @@ def check(params: Params) -> None:
             _check_claim(params, key)
     if errors:
         raise VSRError("\nerror: ".join(dict.fromkeys(errors)))
+
+
+def _metrics_of(tests: Iterable[Test]) -> set[str]:
+    """The metrics that any of these tests scores."""
+    names: set[str] = set()
+    for test in tests:
+        names.update(test.metrics)
+    return names
 
 
 @contextmanager
@@ -186,11 +195,10 @@ def _check_networks(params: Params, errors: list[str]) -> None:
 
 
 def _check_methods(params: Params, errors: list[str]) -> None:
-    users = {
-        f"{place}.{key}": value
-        for place in ("experiments", "baselines")
-        for key, value in getattr(params, place).items()
-    }
+    """Check the methods, profiles and priors that experiments, baselines and starts name."""
+    users: dict[str, Experiment | Baseline] = {}
+    users |= {f"experiments.{key}": entry for key, entry in params.experiments.items()}
+    users |= {f"baselines.{key}": entry for key, entry in params.baselines.items()}
     for user, entry in users.items():
         with _collect_errors(errors):
             _check_known("method", entry.method, params.methods, user)
@@ -288,7 +296,7 @@ def _check_latents(params: Params, errors: list[str]) -> None:
 
 def _check_starts(params: Params, errors: list[str]) -> None:
     """Check that every initial checkpoint names a network, and that they form no cycle."""
-    networks = {name for names in _network_maps(params).values() for name in names}
+    networks = set(chain(*_network_maps(params).values()))
     needs: dict[str, tuple[str, ...]] = {
         key: (latents.start,) for key, latents in params.latents.items()
     }
@@ -371,7 +379,7 @@ def _check_claim(params: Params, key: str) -> None:
     if claim.corpus:
         _check_known("tested corpus", claim.corpus, tests, user)
         tests = {claim.corpus: tests[claim.corpus]}
-    metrics = {metric for test in tests.values() for metric in test.metrics}
+    metrics = _metrics_of(tests.values())
     _check_known("metric of tests.corpora", claim.metric, metrics, user)
     controls.check(params, key)
     for corpus in params.suite_of(key).corpora if claim.protocol else ():

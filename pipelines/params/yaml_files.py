@@ -6,6 +6,7 @@ import copy
 import re
 from collections.abc import Sequence
 from functools import lru_cache
+from itertools import chain
 from pathlib import Path
 
 import yaml
@@ -152,13 +153,10 @@ def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:
     if isinstance(node, yaml.ScalarNode):
         return 1
     if id(node) not in counted:
+        children = node.value
         if isinstance(node, yaml.MappingNode):
             _check_keys(node)
-        children = (
-            [child for pair in node.value for child in pair]
-            if isinstance(node, yaml.MappingNode)
-            else node.value
-        )
+            children = chain.from_iterable(node.value)  # its keys and its values
         counted[id(node)] = min(
             most + 1, 1 + sum(_values(child, counted, most) for child in children)
         )

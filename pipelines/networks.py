@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
-from functools import partial
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -15,11 +15,13 @@ from torch import nn
 import models
 from models import Network
 from models.common import frozen, registry
+from models.common.foreign import guard
 from models.common.registry import Options
-from pipelines.support import files, settings
+from pipelines.support import checkout, checks, files, settings, user_code
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
+    from pipelines.own_code.watching import Watch
     from pipelines.params import Profile
 
 Module = TypeVar("Module", bound=nn.Module)
@@ -106,7 +108,7 @@ def check_importable(name: str) -> None:
         if registry.network_class(name) is Network:
             root, (profile, *_) = _profiles(name)
             assert profile.network is not None
-            with imported(profile.network.class_, root):
+            with _watched(name), imported(profile.network.class_, root):
                 pass
     except ValueError as error:
         raise VSRError(str(error)) from error
@@ -119,6 +121,27 @@ def _variants(name: str) -> Iterator[Options]:
     yield from (profile.arguments for profile in _profiles(name)[1])
 
 
+def _watched(name: str) -> AbstractContextManager[None]:
+    """Observe the files that the code of a user's network opens, if this is a stage."""
+    if checks.current is None:
+        return nullcontext()
+    return _watch(name, checks.current.name).active()
+
+
+@lru_cache(maxsize=64)
+def _watch(name: str, session: str) -> Watch:
+    """The watch of a network. `session` is only a key of the cache."""
+    from pipelines.own_code import watching
+
+    root, profiles = _profiles(name)
+    if profiles and profiles[0].network:
+        reference = profiles[0].network.class_
+        return watching.Watch(reference, user_code.split(reference)[0], root)
+    file = f"{checkout.NETWORKS / name}.py"
+    return watching.Watch(file, file, root, registered=True)
+
+
+guard.watch_with(_watched)
 frozen.locate_with(_locate)
 registry.declare_with(_declared_constructor)
 

@@ -29,6 +29,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common import foreign
+from models.common.foreign import guard
 from models.common.frozen import Frozen, Source
 from models.common.weights import Published
 
@@ -323,8 +324,11 @@ def network_class(name: str) -> type[Network]:
                 f'{folder.name}/{name}.py registers no network of this name: write @register("{name}") above its class.'
             )
         sys.modules[_PACKAGE].__path__ = list(map(str, _folders()))
-        with nullcontext() if folder == _FOLDER else _foreign_code(f"{name} cannot be imported"):
+        if folder == _FOLDER:
             importlib.import_module(f"{_PACKAGE}.{name}")
+        else:
+            with _foreign_code(f"{name} cannot be imported"), guard.watched(name):
+                importlib.import_module(f"{_PACKAGE}.{name}")
     return _IMPORTED[name]
 
 
@@ -344,10 +348,12 @@ def create(name: str, **options: object) -> Network:
         ValueError: the network or the option does not exist, or the option has an invalid value.
     """
     if declared := _declaration(name):
-        with _real_device():
+        with _real_device(), guard.watched(name):
             network = declared(options)
     else:
-        network, all_options = construct(name, network_class(name), options)
+        class_ = network_class(name)
+        with nullcontext() if foreign.is_ours(class_) else guard.watched(name):
+            network, all_options = construct(name, class_, options)
         network.name = name
         network.options = all_options
     strides = {name: network.prior_stride(name) for name in network.priors}
@@ -360,7 +366,22 @@ def create(name: str, **options: object) -> Network:
         with _foreign_code(f"the lazy layers of {name} cannot be created"), torch.no_grad():
             network.eval()(torch.zeros(1, network.window or max(2, network.min_frames), 3, 64, 64))
         network.train()
+    if declared or not foreign.is_ours(type(network)):
+        methods = ["forward", "learn"]
+        if can_stream(network):
+            methods.append("stream")
+        if hasattr(network, "unroll"):
+            methods.append("unroll")
+        guard.install(network, name, methods)
     return network
+
+
+def can_stream(network: Network) -> bool:
+    """Whether a network has a method `stream`, and no subclass has since changed `forward`."""
+    for owner in network, *type(network).__mro__:
+        if vars(owner).keys() & {"stream", "forward", "restore"}:
+            return "stream" in vars(owner)
+    return False
 
 
 def construct(name: str, constructor: Callable[..., Any], options: Options) -> tuple[Any, Options]:

@@ -20,6 +20,7 @@ from pipelines import metrics as registry
 from pipelines.evaluation.protocols import Protocol
 from pipelines.metrics import Metric
 from pipelines.metrics.framewise import Framewise
+from pipelines.own_code import OwnCodeError
 from pipelines.results import WHOLE_CLIP, ClipScores, FrameValue, Scores
 from pipelines.support.errors import VSRError
 
@@ -241,9 +242,14 @@ class Scorer:
 
     @contextmanager
     def _skip_on_error(self, metric: Metric, frames: int) -> Iterator[None]:
-        """If lenient, catch a `VSRError` in the block and count `frames` frames as skipped."""
+        """If lenient, catch a `VSRError` in the block and count `frames` frames as skipped.
+
+        A fault of a user's metric is never caught: a mean over the other frames would hide it.
+        """
         try:
             yield
+        except OwnCodeError:
+            raise
         except VSRError as error:
             if not self._lenient:
                 raise
@@ -450,7 +456,8 @@ def _prefix_errors(where: str, metric: Metric) -> Iterator[None]:
     try:
         yield
     except VSRError as error:
-        raise VSRError(f"{where}, {metric.name}: {error}") from error
+        kind = OwnCodeError if isinstance(error, OwnCodeError) else VSRError
+        raise kind(f"{where}, {metric.name}: {error}") from error
 
 
 def _mean(values: Sequence[float]) -> float:

@@ -5,26 +5,28 @@ from __future__ import annotations
 import io
 import logging
 import math
-import random
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, redirect_stdout
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 from pydantic import TypeAdapter, ValidationError
 
-from pipelines import params, weights
+from pipelines import params
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Measure, Metric
+from pipelines.own_code import OwnCodeError
+from pipelines.own_code.pool import PiecePool
 from pipelines.params import OwnMetric, yaml_files
 from pipelines.params.base import is_path
-from pipelines.support import files, user_code
+from pipelines.support import files, settings, user_code
 from pipelines.support.cuda import without_tf32
-from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)
+
+_TRIAL_CLIPS = (8, 192, 256), (32, 540, 960)
+"""The (frames, height, width) of `try_metric`. The second is for metrics that refuse the first."""
 
 
 def defined() -> dict[str, Metric]:
@@ -44,11 +46,12 @@ def _read_metrics(root: Path, text: bytes) -> dict[str, Metric]:
 
 
 def _metric(name: str, entry: OwnMetric, root: Path) -> Metric:
-    load = cache(partial(_load, name, entry, root))
+    @cache
+    def pool(device: str) -> PiecePool:
+        return PiecePool(entry, "the metric", entry.device or device)
 
     def build(device: str) -> Measure:
-        score = partial(_score, load(device), device, entry.reference)
-        return Framewise(score) if entry.takes == "frame" else _WholeClip(score)
+        return _measure(entry, pool(device))
 
     return Metric(
         name=name,
@@ -76,69 +79,105 @@ def _lacks(entry: OwnMetric, root: Path) -> str | None:
     return None
 
 
-def _load(name: str, entry: OwnMetric, root: Path, device: str) -> Callable[..., Any]:
-    from torch import nn
+def try_metric(entry: OwnMetric, owner: object) -> None:
+    """Score random frames on the device of the stage `score`, for the stage `check`.
 
-    from pipelines import networks
+    Raises:
+        OwnCodeError: the metric fails, or returns something other than a number.
+    """
+    from pipelines.support import cuda
 
-    files.enter_workspace()
-    options = dict(entry.options)
-    if entry.weights:
-        options["weights"] = str(weights.checkpoint(entry.weights, entry.sha256))
-    _seed()
-    with (
-        _explain_errors(f"the metric {name} cannot be created"),
-        networks.imported(entry.code, root) as code,
-    ):
-        function = code(**options) if isinstance(code, type) else partial(code, **options)
-        return function.to(device).eval() if isinstance(function, nn.Module) else function
+    on_gpu = entry.device is None and settings.GPUS.get() != 0 and cuda.usable()
+    pool = PiecePool(entry, "the metric", "cuda" if on_gpu else "cpu")
+    small, large = _TRIAL_CLIPS
+    measure = _measure(entry, pool)
+    try:
+        _score_noise(measure, entry, *small)
+    except OwnCodeError as error:
+        if error.__cause__ is None:  # it has run, and returned something wrong
+            raise
+        _score_noise(_measure(entry, pool), entry, *large)
 
 
-def _score(function: Callable[..., Any], device: str, reference: bool, *pair: np.ndarray) -> float:
-    """Call a metric on restored and true frames, (..., H, W, 3) in 8-bit levels."""
-    import torch
+def _score_noise(measure: Measure, entry: OwnMetric, frames: int, height: int, width: int) -> None:
+    generator = np.random.default_rng(0)
+    for _ in range(frames if entry.takes == "clip" else 2):
+        restored, truth = generator.integers(0, 256, (2, height, width, 3), np.uint8)
+        measure.add(restored, truth)
+    measure.finish()
 
-    tensors = [
-        torch.from_numpy(frames).movedim(-1, -3).contiguous().to(device, torch.float32)[None] / 255
-        for frames in pair[: 1 + reference]
-    ]
-    _seed()  # some metrics draw frames or patches
-    with _explain_errors("it fails"), torch.no_grad(), without_tf32():
-        return float(function(*tensors))
+
+def _measure(entry: OwnMetric, pool: PiecePool) -> Measure:
+    scorer = _ClipScorer(pool, entry.reference)
+    return _EachFrame(scorer) if entry.takes == "frame" else _WholeClip(scorer)
+
+
+class _ClipScorer:
+    """Calls a metric on one clip or on its frames, without any state of earlier clips."""
+
+    def __init__(self, pool: PiecePool, reference: bool) -> None:
+        self._reference = reference
+        self._borrowed = ExitStack()
+        self._piece = self._borrowed.enter_context(pool.borrow())
+        with _printing_to_log():
+            self._piece.reset()
+
+    def score(self, restored: np.ndarray, truth: np.ndarray) -> float:
+        """Score restored frames and their ground truth, (..., H, W, 3) in 8-bit levels."""
+        import torch
+
+        tensors = []
+        for frames in (restored, truth) if self._reference else (restored,):
+            levels = torch.from_numpy(frames).movedim(-1, -3).contiguous()
+            tensors.append(levels.to(self._piece.device, torch.float32)[None] / 255)
+        self._piece.reseed(0)  # a metric that draws patches draws the same ones in every frame
+        with _printing_to_log(), without_tf32():
+            return self._piece.number(self._piece(*tensors))
+
+    def close(self) -> None:
+        """Give the loaded metric back, for the next clip."""
+        self._borrowed.close()
+
+
+class _EachFrame(Framewise):
+    """A `Measure` that scores each frame of a clip, in order."""
+
+    def __init__(self, scorer: _ClipScorer) -> None:
+        super().__init__(scorer.score)
+        self._scorer = scorer
+
+    def finish(self) -> None:
+        self._scorer.close()
 
 
 class _WholeClip:
     """A `Measure` that keeps a clip's frames in 8 bits, and scores them together."""
 
-    def __init__(self, score: Callable[[np.ndarray, np.ndarray], float]) -> None:
-        self._score = score
-        self._pairs: list[tuple[np.ndarray, np.ndarray]] = []
+    def __init__(self, scorer: _ClipScorer) -> None:
+        self._scorer = scorer
+        self._restored: list[np.ndarray] = []
+        self._truth: list[np.ndarray] = []
 
     def add(self, restored: np.ndarray, truth: np.ndarray) -> None:
-        self._pairs.append((restored.astype(np.uint8), truth.astype(np.uint8)))
+        self._restored.append(restored.astype(np.uint8))
+        self._truth.append(truth.astype(np.uint8))
 
     def finish(self) -> float:
-        return self._score(*map(np.stack, zip(*self._pairs, strict=True)))
-
-
-def _seed() -> None:
-    import torch
-
-    random.seed(0)
-    np.random.seed(0)
-    torch.manual_seed(0)
+        value = self._scorer.score(np.stack(self._restored), np.stack(self._truth))
+        self._scorer.close()
+        return value
 
 
 @contextmanager
-def _explain_errors(failure: str) -> Iterator[None]:
-    from models.common import foreign
-
-    printed = io.StringIO()  # DOVER prints a line for each of its tensors
+def _printing_to_log() -> Iterator[None]:
+    """Keep what a metric prints out of a command's results. DOVER prints a line for each tensor."""
+    if settings.IN_PROCESS.get():  # as under `vsr debug`, where a debugger needs the terminal
+        yield
+        return
+    printed = io.StringIO()
     try:
         with redirect_stdout(printed):
             yield
-    except Exception as error:  # a user's code raises anything
-        raise VSRError(f"{failure}: {foreign.explain(error)}.") from error
     finally:
         if printed.getvalue():
             log.debug(printed.getvalue())

@@ -3,9 +3,12 @@
 Read `piece.py` first: a `Piece` is one function or class that the params name. It uses
 
 - `loading.py` to import the code and to fit the options to its signature,
-- `generators.py` to give it its own state of the global random generators,
-- `returned.py` to check what it returns, and
-- `models.common.foreign.state` to undo what a clip leaves behind in it.
+- `returned.py` to check what it returns,
+- `watching.py` to observe the files that it opens, which `observed.py` records, and
+- `models.common.foreign` to seed its random draws and to undo what a clip leaves behind in it.
+
+`pool.py` lends pieces to clips that are streamed at the same time. A user's network is no piece,
+since `models` creates it, but it is loaded, observed and reset by the same modules.
 
 A new kind of code needs a schema that is based on `params.own_code.OwnCode`. Fingerprints and the
 stage `check` then find its entries by themselves (`trials.py`).

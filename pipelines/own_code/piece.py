@@ -12,16 +12,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pipelines import params, weights
-from pipelines.own_code import loading
+from pipelines.own_code import loading, observed
 from pipelines.own_code.loading import OwnCodeError
+from pipelines.own_code.watching import Watch
 from pipelines.params.own_code import OwnCode
 from pipelines.support import files, user_code
 
 if TYPE_CHECKING:
     from torch import Tensor
 
+    from models.common.foreign.generators import GlobalGenerators, Seed
     from models.common.foreign.state import Snapshot
-    from pipelines.own_code.generators import GlobalGenerators, Seed
     from pipelines.own_code.returned import Shape
 
 _lock = threading.RLock()
@@ -71,6 +72,7 @@ class Piece:
         gradients: whether gradients flow through calls, as a loss needs. The parameters of a module
             are frozen in any case.
         training: whether a module is in training mode. Some augmentations do nothing otherwise.
+        seed: the seed of the draws while a class is created, such as its initial weights.
         root: the workspace; by default the current one.
     """
 
@@ -82,6 +84,7 @@ class Piece:
         device: str = "cpu",
         gradients: bool = False,
         training: bool = False,
+        seed: int = 0,
         root: Path | None = None,
     ) -> None:
         self.entry = entry
@@ -89,12 +92,15 @@ class Piece:
         self.device = str(device)
         self.gradients = gradients
         self.training = training
+        self.seed = seed
         self.root = root or (params.ROOT if files.is_remote() else params.find().parent)
         self._loaded: _Loaded | None = None
         self._generators: GlobalGenerators | None = None
 
     def __getstate__(self) -> dict[str, Any]:
-        return vars(self) | {"_loaded": None, "_generators": None}
+        state = vars(self) | {"_loaded": None, "_generators": None}
+        state.pop("_watch", None)
+        return state
 
     def __str__(self) -> str:
         return f"{self.role} {self.entry.code}"
@@ -117,7 +123,7 @@ class Piece:
             options: values that replace options of the entry, such as those drawn from ranges. A
                 class is created anew whenever they change.
         """
-        from pipelines.own_code import generators
+        from models.common.foreign import generators
 
         options = dict(options or {})
         with _lock:
@@ -126,7 +132,13 @@ class Piece:
             if self._loaded is None or self._loaded.options != options:
                 self._loaded = self._load(options)
             generators.reseed(self._loaded.snapshot.generators, seed)
-            self._generators = generators.GlobalGenerators(seed, self.device)
+            self.reseed(seed)
+
+    def reseed(self, seed: Seed) -> None:
+        """Start the global generators anew for the next call, but keep the code's state."""
+        from models.common.foreign.generators import GlobalGenerators
+
+        self._generators = GlobalGenerators(seed, self.device)
 
     def __call__(self, *arguments: Any, **keywords: Any) -> Any:
         """Call the code, and return its result unchecked; see `tensor` and `number`.
@@ -171,7 +183,7 @@ class Piece:
         Args:
             seed: the start of the random draws in the block; None to draw from the caller's.
         """
-        from pipelines.own_code.generators import GlobalGenerators
+        from models.common.foreign.generators import GlobalGenerators
 
         if seed is None:
             with self._guarded("fails"):
@@ -232,9 +244,7 @@ class Piece:
         call = self._make(self._bind, replaced)
         if not callable(call):
             raise OwnCodeError(f"{self} cannot be called: give the class a method `__call__`.")
-        repository = user_code.repository_of(user_code.split(self.entry.code)[0], self.root)
-        sources = set(map(str, repository.files.values())) if repository else set()
-        return _Loaded(call, replaced, Snapshot(call, sources))
+        return _Loaded(call, replaced, Snapshot(call, self._watch.sources))
 
     def _bind(self, code: Callable[..., Any], options: dict[str, Any]) -> Any:
         """Create the instance of a class, or bind a function to its options."""
@@ -248,13 +258,17 @@ class Piece:
             target.to(self.device)
             target.train(self.training)
             target.requires_grad_(False)
+        else:
+            for attribute in getattr(target, "__dict__", {}).values():
+                if isinstance(attribute, nn.Module):
+                    attribute.to(self.device)
         return call
 
     def _make(
         self, make: Callable[[Callable[..., Any], dict[str, Any]], Any], replaced: Mapping[str, Any]
     ) -> Any:
         """Import the code, and return `make(code, options)`."""
-        from pipelines.own_code.generators import GlobalGenerators
+        from models.common.foreign.generators import GlobalGenerators
 
         options = {**self.entry.options, **replaced}
         if self.entry.weights:
@@ -262,7 +276,8 @@ class Piece:
 
         def call(code: Callable[..., Any]) -> Any:
             # With a fixed seed, a module with random weights is the same on every worker.
-            with GlobalGenerators(0, self.device).active(), self._guarded("cannot be created"):
+            generators = GlobalGenerators(self.seed, self.device)
+            with generators.active(), self._guarded("cannot be created"):
                 return make(code, loading.keywords(code, options))
 
         with self._loading():
@@ -270,7 +285,7 @@ class Piece:
 
     @contextmanager
     def _loading(self) -> Iterator[None]:
-        from pipelines.own_code.generators import GlobalGenerators
+        from models.common.foreign.generators import GlobalGenerators
 
         files.enter_workspace()
         generators = GlobalGenerators(0, self.device)  # some modules seed them when imported
@@ -279,8 +294,14 @@ class Piece:
 
     @contextmanager
     def _guarded(self, failure: str) -> Iterator[None]:
-        with loading.explained(f"{self} {failure}"):
+        """Observe which files the block opens, and turn its exceptions into one sentence."""
+        with self._watch.active(), loading.explained(f"{self} {failure}"):
             yield
+
+    @functools.cached_property
+    def _watch(self) -> Watch:
+        place, _ = user_code.split(self.entry.code)
+        return Watch(observed.key(self.entry.code, self.entry.options), place, self.root)
 
     def _copy_to_device(self, value: Any) -> Any:
         import torch

@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
-from pydantic import AfterValidator, Field
+from pydantic import Field
 
-from pipelines.params.methods import GivenWeights, check_reference
+from pipelines.params.base import optional
+from pipelines.params.own_code import OwnCode
 
 
-class OwnMetric(GivenWeights):
-    """A metric that your own function or class computes. It gets RGB tensors in [0, 1]."""
+class OwnMetric(OwnCode):
+    """A metric that your own function or class computes from RGB tensors in [0, 1], as a number."""
 
-    code: Annotated[str, AfterValidator(check_reference)]
-    """`file.py:name` or `package.module.name`. A function gets the `options` as keywords, and the
-    path of any `weights`. A class is created with them, and then called. Both return a number."""
+    trial = "pipelines.metrics.own:try_metric"
+
     takes: Literal["frame", "clip"]
     """A `frame` is (1, 3, H, W), and a `clip` (1, T, 3, H, W)."""
     reference: bool
     """Whether it gets the ground truth, as its second argument."""
     better: Literal["higher", "lower"]
-    options: dict[str, Any] = {}
+    device: Literal["cpu"] | None = optional()
+    """With `cpu`, it gets its tensors on the CPU even if the stage has a GPU."""
     label: str | None = None
     """Its heading in tables; by default its name."""
     decimals: Annotated[int, Field(ge=0, le=9)] | None = None

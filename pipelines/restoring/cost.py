@@ -21,6 +21,7 @@ from models.common.registry import is_foreign
 from models.common.repeats import abridged
 from pipelines import networks
 from pipelines.priors import kinds
+from pipelines.restoring.devices import gpu_allowed
 from pipelines.restoring.layouts import result_of
 from pipelines.support.errors import VSRError
 
@@ -93,17 +94,32 @@ def _foreign_flops(
                 a + (frames - short) * (b - a) // 2 for a, b in zip(base, longer, strict=True)
             )
             return total, deform
-    device = next((parameter.device.type for parameter in network.parameters()), "cpu")
     try:
-        with sdpa_kernel(SDPBackend.MATH):  # the counter does not know the CPU's fused attention
-            return _clip_flops(network, frames, height, width, size, device)
+        return _flops_with_values(network, frames, height, width, size)
     except VSRError:
         raise
     except Exception as error:
         raise VSRError(
             f"{network.name} fails on frames of {width}x{height}: {foreign.explain(error)}; "
-            f"{foreign.PADDING}."
+            f"{foreign.remedy_for(error)}."
         ) from error
+
+
+def _flops_with_values(
+    network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None
+) -> tuple[int, int]:
+    """Return `_clip_flops` on the network's own device, or else on a GPU that this process may use.
+
+    Some networks, such as IART and MIA-VSR, create CUDA tensors wherever their input is.
+    """
+    device = next((parameter.device.type for parameter in network.parameters()), "cpu")
+    with sdpa_kernel(SDPBackend.MATH):  # the counter does not know the CPU's fused attention
+        try:
+            return _clip_flops(network, frames, height, width, size, device)
+        except Exception as error:
+            if device != "cpu" or "cuda" not in str(error).lower() or not gpu_allowed():
+                raise
+        return _clip_flops(network, frames, height, width, size, "cuda")
 
 
 def _clip_flops(

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import torch
 
-from pipelines.support import cuda
+from pipelines.support import cuda, settings
 from pipelines.support.errors import VSRError, unknown
 
 DEVICES = ("cpu", "cuda", "mps")
@@ -30,6 +30,11 @@ def choose(name: str | None) -> str:
     if name == "mps" and not torch.backends.mps.is_available():
         raise VSRError("this machine has no Apple GPU that PyTorch can use: leave --device out.")
     return name
+
+
+def gpu_allowed() -> bool:
+    """Whether this process has a usable CUDA GPU, and `VSR_GPUS=0` does not forbid it."""
+    return settings.GPUS.get() != 0 and cuda.usable()
 
 
 @contextmanager

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import numpy as np
 
 from models import Network
-from pipelines.restoring.runners import can_stream
+from models.common.registry import can_stream
 from pipelines.support import progress
 
 

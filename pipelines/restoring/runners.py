@@ -21,7 +21,7 @@ from models.backbones.chunked import ChunkedNetwork
 from models.backbones.online import OnlineNetwork, State
 from models.backbones.shared_flow import SharedFlow
 from models.common import foreign
-from models.common.registry import is_foreign, takes_shortcuts
+from models.common.registry import can_stream, is_foreign, takes_shortcuts
 from models.native.recycling import recycling
 from pipelines.clips.levels import to_tensor
 from pipelines.priors import kinds
@@ -52,14 +52,6 @@ class Streaming(Protocol):
     """A network that can yield its frames one by one, see `RecurrentNetwork.stream`."""
 
     def stream(self, clip: Tensor, **inputs: Any) -> Iterator[Tensor]: ...
-
-
-def can_stream(network: Network) -> bool:
-    """Whether a network is `Streaming`, and no subclass has since changed what `forward` does."""
-    for owner in network, *type(network).__mro__:
-        if vars(owner).keys() & {"stream", "forward", "restore"}:
-            return "stream" in vars(owner)
-    return False
 
 
 @dataclass(frozen=True)
@@ -172,7 +164,7 @@ class Runner:
                 raise
             name = getattr(self.network, "name", "the network")
             raise VSRError(
-                f"{name} fails on {frames}: {foreign.explain(error)}; {foreign.PADDING}."
+                f"{name} fails on {frames}: {foreign.explain(error)}; {foreign.remedy_for(error)}."
             ) from error
 
     def default_size(self, inputs: Sequence[Input]) -> Size:

@@ -40,6 +40,9 @@ VOTES = Path("votes")
 NETWORKS = Path("networks")
 """The folder of a workspace with the user's own networks."""
 
+COPIES = Path(".dvc", "tmp", "exps")
+"""The folder of a workspace in which DVC makes a temporary copy of it for an experiment."""
+
 
 def workspace_here() -> Path | None:
     """Find the workspace that contains the working directory, or return None.
@@ -59,6 +62,14 @@ def workspace_here() -> Path | None:
         ):
             return folder
     return None
+
+
+def original(root: Path) -> Path:
+    """The original workspace if `root` is DVC's temporary copy of one, otherwise `root` itself."""
+    for folder in root.parents:
+        if root.is_relative_to(folder / COPIES):
+            return folder
+    return root
 
 
 def use_networks(folder: Path) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
@@ -33,6 +33,10 @@ class Remote(Protocol):
 
     def enter_workspace(self) -> None:
         """Change to a folder that has the workspace's files at their relative paths."""
+        ...
+
+    def call(self, function: Callable[..., object], *arguments: object) -> None:
+        """Call a function on the other node."""
         ...
 
 
@@ -77,6 +81,14 @@ def enter_workspace() -> None:
     """On another node, make the relative paths in a user's code and options work."""
     if _remote is not None:
         _remote.enter_workspace()
+
+
+def on_driver(function: Callable[..., object], *arguments: object) -> None:
+    """Call a function where the driver's files are."""
+    if _remote is None:
+        function(*arguments)
+    else:
+        _remote.call(function, *arguments)
 
 
 @contextmanager

@@ -1,4 +1,8 @@
-"""Inspects foreign code: modules that were written for plain PyTorch, outside this package."""
+"""Inspects foreign code: modules that were written for plain PyTorch, outside this package.
+
+This file tells foreign code from ours, and explains its errors. `guard.py` keeps the calls of a
+foreign network independent of each other, by means of `state.py` and `generators.py`.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +27,8 @@ _NOT_FOREIGN = _TORCH, _MODELS, _MODELS.with_name("pipelines"), _MODELS.with_nam
 
 PADDING = "if its sides must be a multiple of some number, set `pad_to` to that"
 """The remedy for the most common failure on frames of a new size."""
+
+_WRONG_CHANNELS = re.compile(r"to have (\d+) channels, but got (\d+) channels")
 
 _KNOWN_PACKAGES = {"torch", "models", "vsr", *sys.stdlib_module_names} - {"importlib", "ctypes"}
 _LOW_LEVEL = re.compile(
@@ -94,6 +100,47 @@ def is_foreign_file(file: str) -> bool:
         or (of_python and "site-packages" not in path.parts)
         or any(map(path.is_relative_to, _NOT_FOREIGN))
     )
+
+
+def is_foreign_class(class_: type) -> bool:
+    """Whether a class belongs neither to Python, nor to PyTorch, nor to this project."""
+    return _is_foreign_class(class_)
+
+
+@functools.cache
+def _is_foreign_class(class_: type) -> bool:
+    file = source_of(class_) or _file_of(class_)
+    if file is None:
+        return class_.__module__.partition(".")[0] not in {"torch", *sys.stdlib_module_names}
+    return is_foreign_file(str(file)) or class_.__module__ == "__main__"
+
+
+def source_of(class_: type) -> str | None:
+    """The file in which the methods of a class are written; None if it has none of its own.
+
+    Unlike `inspect.getfile`, this works while another module has the name of the class's module.
+    """
+    for value in vars(class_).values():
+        if inspect.isfunction(value) and value.__module__ == class_.__module__:
+            file = inspect.unwrap(value).__code__.co_filename
+            if not file.startswith("<"):  # as for the generated methods of a dataclass
+                return str(file)
+    return None
+
+
+def remedy_for(error: BaseException) -> str:
+    """What to do about an exception that a foreign network raised while it restored frames."""
+    if channels := _WRONG_CHANNELS.search(str(error)):
+        if channels[2] != "3":
+            return "correct the numbers of channels in its layers or options"
+        return (
+            f"it gets 3 channels, RGB, but takes {channels[1]}: change its options, or wrap it in a "
+            "module that converts from and to RGB"
+        )
+    if re.search(r"\b(CUDA|NVIDIA|cuda)\b", str(error)):
+        return "run it on a GPU, or create its tensors on the device of its input"
+    about_sizes = re.search(r"size|shape|dimension|divisible|multiple", str(error), re.IGNORECASE)
+    return PADDING if about_sizes or isinstance(error, AssertionError) else "correct that"
 
 
 def explain(error: BaseException) -> str:

@@ -11,15 +11,16 @@ import argparse
 import functools
 import operator
 import random
-import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
-from types import CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
+from types import CodeType, FunctionType, MethodType, SimpleNamespace
 from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor, nn
+
+from models.common import foreign
 
 Generator = random.Random | np.random.Generator | np.random.RandomState | torch.Generator
 
@@ -29,6 +30,8 @@ changed, so it has to be copied back every time."""
 
 _IMMUTABLE = (type(None), bool, int, float, str, bytes)
 _MISSING = object()
+_HOOKS = {name for name in vars(nn.Module()) if "hook" in name}
+"""The attributes of every module that hold its hooks. They are most of its attributes."""
 
 
 class Snapshot:
@@ -92,9 +95,20 @@ class Snapshot:
             return self._record_function(value)
         if isinstance(value, type):
             return self._record_class(value)
+        if isinstance(value, nn.Module):
+            return self._record_module(value)
         if _has_own_attributes(value):
             return vars(value), type(value)
         return ()
+
+    def _record_module(self, module: nn.Module) -> list[object]:
+        if not foreign.is_foreign_class(type(module)):
+            # PyTorch's layers and ours change nothing but their statistics, and those in training.
+            statistics = [module._buffers] if module.training else []
+            return [*statistics, *module._modules.values()]
+        attributes = vars(module)
+        self._undo.append(functools.partial(_restore_dict, attributes, dict(attributes)))
+        return [type(module), *(attributes[name] for name in attributes if name not in _HOOKS)]
 
     def _record_function(self, function: FunctionType) -> list[object]:
         if function.__code__.co_filename not in self._sources:
@@ -127,14 +141,13 @@ class Snapshot:
 
 
 def _has_own_attributes(value: object) -> bool:
-    """Whether an object's attributes are state, unlike those of a module, logger, lock or file."""
+    """Whether an object's attributes are state, unlike those of a logger, a lock or our handles."""
     if isinstance(value, SimpleNamespace | argparse.Namespace):
         return True
-    if isinstance(value, ModuleType) or not hasattr(value, "__dict__"):
-        return False
-    return type(value).__module__.partition(".")[0] not in sys.stdlib_module_names
+    return hasattr(value, "__dict__") and foreign.is_foreign_class(type(value))
 
 
+@functools.cache
 def _names_in(code: CodeType) -> list[str]:
     """The names of globals and attributes in a function, and in the functions inside it."""
     names = list(code.co_names)
@@ -149,11 +162,14 @@ def _same_objects(first: Collection[object], second: Collection[object]) -> bool
 
 
 def _restore_dict(current: dict[Any, Any], saved: dict[Any, Any]) -> None:
-    if not current and not saved:  # most dicts of a module are empty tables of hooks
-        return
-    if not (_same_objects(current, saved) and _same_objects(current.values(), saved.values())):
-        current.clear()
-        current.update(saved)
+    if not _same_objects(current, saved):
+        for key in current.keys() - saved.keys():
+            del current[key]
+        if list(current) != list(saved):
+            current.clear()
+    for key, value in saved.items():
+        if current.get(key, _MISSING) is not value:
+            current[key] = value
 
 
 def _restore_items(current: list[Any] | deque[Any] | set[Any], saved: list[Any]) -> None:

@@ -38,6 +38,8 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
     "pipelines.compat": "aliases of moved modules, and migrations",
+    "pipelines.own_code.observed": "records what a user's code uses",
+    "pipelines.own_code.watching": "observes what a user's code uses",
     "pipelines.params": "validates values that DVC tracks; no default changes a result (tested)",
     "pipelines.priors.picture": "images for MLflow",
     "pipelines.weights.pretrained": "finds pretrained parts, whose SHA-256 the networks contain",

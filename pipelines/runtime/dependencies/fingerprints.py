@@ -2,25 +2,27 @@
 
 The stage `code` writes one for every stage, network, recipe and profile, and one for the renderer
 of the embedded corpus. A fingerprint lists source files (`code_deps.py`), each with a hash of its
-syntax tree. Comments, docstrings and layout therefore do not change it.
+syntax tree. Comments, docstrings and layout therefore do not change it. A user's code adds further
+entries (`of_own_code.py`).
 """
 
 from __future__ import annotations
 
-import hashlib
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
+from typing import TypeVar
 
 import filelock
 
 from pipelines import params
-from pipelines.params import inheritance
 from pipelines.runtime.dependencies import code_deps, imports, named_files, of_own_code
-from pipelines.support import atomic, checkout, user_code
+from pipelines.support import atomic, checkout, digests, user_code
 from pipelines.support.errors import VSRError
+
+T = TypeVar("T")
 
 STAGE = "code"
 """The stage that writes the fingerprints."""
@@ -37,7 +39,8 @@ METRIC = "metrics."
 
 _ANALYSES = Path(".vsr/syntax.json")
 _LOCK = Path(".vsr/fingerprints.lock")
-_checked: dict[Path, tuple[dict[Path, bytes], dict[str, str]]] = {}
+_METHODS = params.FILES["methods"].as_posix()
+_checked: dict[object, tuple[dict[Path, bytes], dict[str, str]]] = {}
 
 
 def is_fingerprint(path: Path) -> bool:
@@ -49,6 +52,12 @@ def scoring(loaded: params.Params, corpus: str) -> str:
     """The name of the fingerprint of `score` on a corpus, which covers the user's metrics there."""
     has_own = loaded.metrics.keys() & loaded.tests.corpora[corpus].metrics
     return f"score@{corpus}" if has_own else "score"
+
+
+def measuring(loaded: params.Params, method: str) -> str:
+    """The name of the fingerprint of `measure` for a method. It covers a prior of the user's own."""
+    prior = getattr(loaded.tested[method], "prior", None)
+    return f"measure@{prior}" if prior in loaded.own_priors else "measure"
 
 
 def recall(root: Path) -> None:
@@ -63,10 +72,7 @@ def of(path: Path, root: Path) -> dict[str, str]:
         FileNotFoundError: there is no such network, stage, recipe or profile.
         VSRError: a file is not valid Python.
     """
-    if declared := _of_declared_code(path, root):
-        return declared
-    files = _files(path, root)
-    return _hash_files(files, root) | _other_inputs(path, files.values(), root)
+    return _compute(path, root, _read_params(root))
 
 
 def content(path: Path, root: Path) -> bytes:
@@ -74,179 +80,198 @@ def content(path: Path, root: Path) -> bytes:
     return _encode(of(path, root))
 
 
-def _other_inputs(path: Path, files: Iterable[Path], root: Path) -> dict[str, str]:
-    """The entries of a fingerprint besides its source `files`: inherited keys and data files."""
-    if path.parent in (PROFILES, RECIPES, PRIORS, STARTS):
-        return _of_profiles(root).get(path, {})
-    own = root / checkout.NETWORKS
-    if path.parent == NETWORKS and (own / f"{path.stem}.py").is_file():
-        return named_files.of_code((file for file in files if file.is_relative_to(own)), root)
-    return {}
-
-
 def _encode(fingerprint: Mapping[str, str]) -> bytes:
     return f"{json.dumps(fingerprint, indent=0)}\n".encode()
 
 
-def _files(path: Path, root: Path) -> dict[str, Path]:
-    if path == PARALLAX:
-        return code_deps.of_parallax(checkout.CODE)
-    if path.parent == NETWORKS:
-        return code_deps.of_network(path.stem, checkout.CODE, root / checkout.NETWORKS)
-    if path.parent == STAGES:
-        return code_deps.of_stage(path.stem, checkout.CODE)
-    if (modules := _degradation_modules(root).get(path)) is None:
-        raise FileNotFoundError(f"the recipes of {root} have no {path.stem}")
-    return code_deps.of_modules(modules, checkout.CODE)
-
-
-def _classes(root: Path) -> dict[str, str]:
-    """The `class` of each method whose profiles name one."""
+def _read_params(root: Path) -> params.Params | None:
+    """A workspace's params, validated again only after an edit; None for another DVC pipeline."""
     if not (root / params.FILES["methods"]).is_file():
-        return {}
-    return {
-        method: profile.network.class_
-        for method, profiles in params.load(root / "params.yaml").methods.items()
-        for profile in profiles.values()
-        if profile.network
-    }
+        return None
+    files = [root / "params.yaml", *sorted((root / params.FILES["methods"]).parent.glob("*.yaml"))]
+    return _validated(root, tuple(file.read_bytes() for file in files if file.is_file()))
+
+
+@lru_cache(maxsize=2)
+def _validated(root: Path, contents: tuple[bytes, ...]) -> params.Params:
+    return params.load(root / "params.yaml")
+
+
+def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, str]:
+    """Compute one fingerprint, without work for the others. Raises like `of`."""
+    name = path.stem
+    if path == PARALLAX:
+        return _hash_files(code_deps.of_parallax(checkout.CODE), root)
+    if path.parent == NETWORKS:
+        return _of_network(name, root, loaded)
+    if path.parent == STAGES and "@" not in name:
+        return _of_stage(name, root)
+    if loaded is None:
+        raise FileNotFoundError(f"{root} has no recipes")
+    if path.parent == STAGES:
+        stage, _, entry = name.partition("@")
+        compute = _of_scoring if stage == "score" else _of_measuring
+        return compute(entry, root, loaded)
+    if path.parent == RECIPES:
+        steps = _entry({params.GIVEN: [], params.RENDERED: [], **loaded.recipes}, name)
+        modules = code_deps.modules_of_recipe(steps)
+        return _of_modules(modules, root) | of_own_code.inside(steps, root)
+    if path.parent == PROFILES:
+        method, _, profile = name.partition(".")
+        return _of_profile(method, _entry(_entry(loaded.methods, method), profile), root)
+    if path.parent == PRIORS:
+        return of_own_code.inside(_entry(loaded.priors, name), root)
+    return _of_start(_entry(loaded.starts, name), root, loaded)
+
+
+def _entry(entries: Mapping[str, T], name: str) -> T:
+    if name not in entries:
+        raise FileNotFoundError(f"the params have no {name}")
+    return entries[name]
+
+
+def _of_stage(name: str, root: Path) -> dict[str, str]:
+    return _hash_cached(name, root, lambda: code_deps.of_stage(name, checkout.CODE))
+
+
+def _of_modules(modules: frozenset[str], root: Path) -> dict[str, str]:
+    return _hash_cached(modules, root, lambda: code_deps.of_modules(modules, checkout.CODE))
+
+
+def _of_scoring(corpus: str, root: Path, loaded: params.Params) -> dict[str, str]:
+    """The fingerprint of `score`, with one entry for each of the user's metrics on a corpus."""
+    fingerprint = _of_stage("score", root)
+    for name in sorted(loaded.metrics.keys() & _entry(loaded.tests.corpora, corpus).metrics):
+        fingerprint[METRIC + name] = of_own_code.of_metric(loaded.metrics[name], root)
+    return fingerprint
+
+
+def _of_measuring(name: str, root: Path, loaded: params.Params) -> dict[str, str]:
+    """The fingerprint of `measure`, with a user's prior, whose time is part of a method's cost."""
+    prior = _entry(loaded.own_priors, name)
+    fingerprint = _of_stage("measure", root) | of_own_code.inside(prior, root)
+    return fingerprint | {"params.yaml": prior.model_dump_json()}
+
+
+def _of_profile(method: str, profile: params.Profile, root: Path) -> dict[str, str]:
+    """The degradation steps and the user's code of a profile, and what DVC does not track of it.
+
+    That is a training recipe that may inherit keys, and the files that a user's options name.
+    """
+    fingerprint = _of_modules(code_deps.modules_of_profile(profile), root)
+    if not _is_ours(method):
+        fingerprint |= named_files.of_options(profile.options, root)
+    fingerprint |= named_files.of_listed(profile.files or (), root)
+    training = profile.training
+    if training and (training.inherits or training.within_shots is not None):
+        # As for a recipe that DVC tracks, `validate_every` counts only if it can change the weights.
+        ignored = None if training.selects else {"validate_every"}
+        fingerprint[_METHODS] = training.model_dump_json(exclude=ignored, exclude_defaults=True)
+    return fingerprint | of_own_code.inside(profile, root)
+
+
+def _of_start(start: params.Start, root: Path, loaded: params.Params) -> dict[str, str]:
+    """The user's code in a start, and the network of its profile, which DVC does not track."""
+    fingerprint = of_own_code.inside(start, root)
+    options = start.options
+    if start.profile:
+        profile = loaded.methods[start.network][start.profile]
+        options = profile.options
+        text = profile.model_dump_json(include={"network", "options"})
+        fingerprint[_METHODS] = digests.of_text(text)
+        fingerprint |= named_files.of_listed(profile.files or (), root)
+    if not _is_ours(start.network):
+        fingerprint |= named_files.of_options(options, root)
+    return fingerprint
+
+
+def _of_network(name: str, root: Path, loaded: params.Params | None) -> dict[str, str]:
+    """The fingerprint of one of our networks, of a registered one, or of a class in a profile."""
+    own = root / checkout.NETWORKS
+    profiles = list(loaded.methods.get(name, {}).values()) if loaded else []
+    first = profiles[0] if profiles else None
+    if first and first.network and not _has_file(name, root):
+        key = first.network.class_
+        sources = of_own_code.sources_of(key, root)
+        fingerprint = _of_network("backbones.adapter", root, None)
+        # DVC tracks only a profile's own keys, but it may use the `network` of the first.
+        fingerprint[_METHODS] = first.model_dump_json(include={"network"})
+        fingerprint |= of_own_code.of_class(key, root)
+    elif (own / f"{name}.py").is_file():
+        key = f"{checkout.NETWORKS / name}.py"
+        files = code_deps.of_network(name, checkout.CODE, own)
+        sources = [file for file in files.values() if file.is_relative_to(own)]
+        fingerprint = _hash_files(files, root) | named_files.of_code(sources, root)
+    else:
+        module = f"models.{name}"
+        return _hash_cached(module, root, lambda: code_deps.of_network(name, checkout.CODE, own))
+    seen = of_own_code.seen_changes(key, sources, root)
+    for profile in profiles if seen else ():
+        # A file that options name outdates only the profiles that have these options.
+        for file in named_files.of_options(profile.options, root):
+            seen.pop(file, None)
+    return fingerprint | seen
+
+
+def _classes(loaded: params.Params | None) -> dict[str, str]:
+    """The `class` of each method whose profiles name one."""
+    classes = {}
+    for method, profiles in loaded.methods.items() if loaded else ():
+        for profile in profiles.values():
+            if profile.network:
+                classes[method] = profile.network.class_
+    return classes
+
+
+def _is_ours(network: str) -> bool:
+    return (checkout.CODE / "models" / f"{network}.py").is_file()
 
 
 def _has_file(network: str, root: Path) -> bool:
     """Whether a module of `models`, or a file of the user that registers it, has a network's name."""
     own = root / checkout.NETWORKS / f"{network}.py"
-    registers = own.is_file() and b"\n@register(" in own.read_bytes()
-    return registers or (checkout.CODE / "models" / own.name).is_file()
+    return _is_ours(network) or (own.is_file() and b"\n@register(" in own.read_bytes())
 
 
-def _of_declared_code(path: Path, root: Path) -> dict[str, str] | None:
-    """The fingerprint of a network whose class a profile names, or `_with_metrics`; else None.
-
-    It covers the adapter, and either the class's file with the files that it imports, or all of its
-    installed package.
-    """
-    if path.parent == STAGES and "@" in path.stem:
-        return _with_metrics(path.stem.partition("@")[2], root)
-    if path.parent != NETWORKS or _has_file(path.stem, root):
-        return None
-    if (reference := _classes(root).get(path.stem)) is None:
-        return None
-    fingerprint = _hash_files(code_deps.of_network("backbones.adapter", checkout.CODE), root)
-    # DVC tracks only a profile's own keys, but it may use the `network` of the first.
-    first, *_ = inheritance.networks_of(root / params.FILES["methods"], path.stem)
-    fingerprint[params.FILES["methods"].as_posix()] = first.model_dump_json(include={"network"})
-    return fingerprint | _of_user_code(reference, root)
-
-
-def _with_metrics(corpus: str, root: Path) -> dict[str, str]:
-    loaded = params.load(root / "params.yaml")
-    if corpus not in loaded.tests.corpora:
-        raise FileNotFoundError(f"{root} does not test {corpus}")
-    fingerprint = _cached_fingerprint(STAGES / "score.json", root)
-    for name in sorted(loaded.metrics.keys() & loaded.tests.corpora[corpus].metrics):
-        metric = loaded.metrics[name]
-        text = metric.model_dump_json(exclude={"label", "decimals", "better"})
-        code = _encode(
-            _of_user_code(metric.code, root) | named_files.of_options(metric.options, root)
-        )
-        fingerprint[METRIC + name] = hashlib.sha256(text.encode() + code).hexdigest()
-    return fingerprint
-
-
-def _of_user_code(reference: str, root: Path) -> dict[str, str]:
-    place, _ = user_code.split(reference)
-    fingerprint = {}
-    with suppress(VSRError):  # a missing or broken file stops only the stages that import it
-        if file := user_code.file_of(place, root):
-            sources = user_code.Repository(file).files
-            for module, source in sorted(sources.items()):
-                fingerprint[module] = imports.analyse(module, source).digest
-            fingerprint |= named_files.of_code(sources.values(), root)
-        else:
-            digests = "".join(map(_digest, user_code.installed_files(place)))
-            fingerprint[place] = hashlib.sha256(digests.encode()).hexdigest()
-    return fingerprint
-
-
-def _content_or_draft(path: Path, root: Path) -> bytes:
+def _content_or_draft(path: Path, root: Path, loaded: params.Params | None) -> bytes:
     """`content`, or an empty fingerprint for a user's network that is not valid Python.
 
     Such a draft stops only the stages that use it.
     """
     try:
-        return content(path, root)
+        return _encode(_compute(path, root, loaded))
     except VSRError:
         if path.parent == NETWORKS and (root / checkout.NETWORKS / f"{path.stem}.py").is_file():
             return _encode({})
         raise
 
 
-def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
-    """The degradation modules that each recipe and profile uses, by the path of its fingerprint."""
-    if not (root / params.FILES["recipes"]).is_file():
-        return {}
-    loaded = params.load(root / "params.yaml")
-    recipes: dict[str, params.Recipe] = {params.GIVEN: [], params.RENDERED: [], **loaded.recipes}
-    only_own_code: dict[Path, frozenset[str]] = {}
-    for folder, names in (PRIORS, loaded.priors), (STARTS, loaded.starts):
-        only_own_code |= {folder / f"{name}.json": frozenset() for name in names}
-    return (
-        only_own_code
-        | {
-            RECIPES / f"{name}.json": code_deps.modules_of_recipe(steps)
-            for name, steps in recipes.items()
-        }
-        | {
-            PROFILES / f"{method}.{name}.json": code_deps.modules_of_profile(profile)
-            for method, profiles in loaded.methods.items()
-            for name, profile in profiles.items()
-        }
-    )
+def _hash_cached(key: object, root: Path, find: Callable[[], Mapping[str, Path]]) -> dict[str, str]:
+    """Hash the files that `find` returns, or reuse the result while none of them has changed.
 
-
-def _of_profiles(root: Path) -> dict[Path, dict[str, str]]:
-    """What DVC does not track of each profile, by the path of its fingerprint.
-
-    That is a training recipe that may inherit keys, and the files that a user's options name.
+    A stage needs each fingerprint three times, and many profiles have the same steps.
     """
-    if not (root / params.FILES["methods"]).is_file():
-        return {}
-    entries = {}
-    loaded = params.load(root / "params.yaml")
-    for folder, owners in (
-        (RECIPES, loaded.recipes),
-        (PRIORS, loaded.priors),
-        (STARTS, loaded.starts),
-    ):
-        for name, owner in owners.items():
-            entries[folder / f"{name}.json"] = of_own_code.inside(owner, root)
-    for method, profiles in loaded.methods.items():
-        is_own = not (checkout.CODE / "models" / f"{method}.py").is_file()
-        for name, profile in profiles.items():
-            entry = named_files.of_options(profile.options, root) if is_own else {}
-            training = profile.training
-            if training and (training.inherits or training.within_shots is not None):
-                entry[params.FILES["methods"].as_posix()] = _digest_of(training)
-            entries[PROFILES / f"{method}.{name}.json"] = entry | of_own_code.inside(profile, root)
-    return entries
-
-
-def _digest_of(training: params.Training) -> str:
-    # As for a recipe that DVC tracks, `validate_every` counts only if it can change the weights.
-    ignored = None if training.selects else {"validate_every"}
-    return training.model_dump_json(exclude=ignored, exclude_defaults=True)
+    key = key, root, checkout.CODE
+    with suppress(KeyError, OSError):
+        contents, fingerprint = _checked[key]
+        if all(imports.once(Path.read_bytes, file) == old for file, old in contents.items()):
+            return dict(fingerprint)
+    files = find()
+    contents = {file: imports.once(Path.read_bytes, file) for file in files.values()}
+    _checked[key] = contents, _hash_files(files, root)
+    return dict(_checked[key][1])
 
 
 def _hash_files(files: Mapping[str, Path], root: Path) -> dict[str, str]:
-    return {
-        _relative(file, root): digest
-        for module, file in files.items()
-        if (
-            digest := imports.analyse(module, file).digest
-            if file.suffix == ".py"
-            else _digest(file)
-        )
-    }
+    fingerprint = {}
+    for module, file in files.items():
+        if file.suffix == ".py":
+            digest = imports.analyse(module, file).digest
+        else:
+            digest = of_own_code.digest_of_text_file(file)
+        if digest:  # a file without code has none
+            fingerprint[_relative(file, root)] = digest
+    return fingerprint
 
 
 @cache
@@ -264,36 +289,17 @@ def edited(paths: Iterable[Path], root: Path) -> list[str]:
     Raises:
         VSRError: a file is not valid Python.
     """
+    recall(root)
     files: set[str] = set()
     for path in paths:
         written: dict[str, str] = {}
         with suppress(ValueError):
             written = json.loads((root / path).read_text())
         try:
-            files |= {file for file, _ in written.items() ^ _cached_fingerprint(path, root).items()}
+            files |= {file for file, _ in written.items() ^ of(path, root).items()}
         except FileNotFoundError:
             files.add(f"{path.stem}.py")
     return sorted(files)
-
-
-def _cached_fingerprint(path: Path, root: Path) -> dict[str, str]:
-    """Compute a fingerprint like `of`, cached until one of its source files changes.
-
-    A stage needs each fingerprint three times.
-    """
-    if declared := _of_declared_code(path, root):
-        return declared
-    with suppress(KeyError, OSError):
-        contents, fingerprint = _checked[root / path]
-        if all(file.read_bytes() == content for file, content in contents.items()):
-            return fingerprint | _other_inputs(path, contents, root)
-    recall(root)
-    files = _files(path, root)
-    _checked[root / path] = (
-        {file: file.read_bytes() for file in files.values()},
-        _hash_files(files, root),
-    )
-    return _checked[root / path][1] | _other_inputs(path, files.values(), root)
 
 
 @imports.snapshot()
@@ -309,17 +315,8 @@ def write(root: Path) -> list[Path]:
             is named like a module of `models`.
     """
     recall(root)
-    wanted = {path: _content_or_draft(path, root) for path in _paths(root)}
-    modules_by_path = _degradation_modules(root)
-    contents = {
-        modules: _hash_files(code_deps.of_modules(modules, checkout.CODE), root)
-        for modules in set(modules_by_path.values())
-    }
-    untracked = _of_profiles(root)
-    wanted |= {
-        path: _encode(contents[modules] | untracked.get(path, {}))
-        for path, modules in modules_by_path.items()
-    }
+    loaded = _read_params(root)
+    wanted = {path: _content_or_draft(path, root, loaded) for path in _paths(root, loaded)}
     (root / _LOCK).parent.mkdir(exist_ok=True)
     with filelock.FileLock(root / _LOCK):  # `vsr repro --dry` does not lock the workspace
         existing = {
@@ -336,13 +333,13 @@ def write(root: Path) -> list[Path]:
     return changed
 
 
-def _paths(root: Path) -> Iterator[Path]:
-    """The paths of the fingerprints of the renderer, the stages and the networks.
+def _paths(root: Path, loaded: params.Params | None) -> Iterator[Path]:
+    """The paths of all fingerprints of a workspace.
 
     Every module of `models` gets one, since asking which of them are networks would import torch.
     """
     own = _modules(root / checkout.NETWORKS)
-    classes = _classes(root)
+    classes = _classes(loaded)
     for name in classes:
         if _has_file(name, root):
             raise VSRError(
@@ -358,14 +355,24 @@ def _paths(root: Path) -> Iterator[Path]:
                 "give it and its network another name."
             )
     yield PARALLAX
-    if (root / params.FILES["methods"]).is_file():
-        loaded = params.load(root / "params.yaml")
-        yield from (STAGES / f"{scoring(loaded, name)}.json" for name in loaded.tests.corpora)
+    if loaded:
+        yield from _paths_of_entries(loaded)
     stages = checkout.CODE / "stages"
     yield from (STAGES / f"{name}.json" for name in _modules(stages))
     for package in sorted(file.parent for file in stages.glob("*/__init__.py")):
         yield from (STAGES / f"{package.name}.{name}.json" for name in _modules(package))
     yield from (NETWORKS / f"{name}.json" for name in (*_modules(checkout.CODE / "models"), *own))
+
+
+def _paths_of_entries(loaded: params.Params) -> Iterator[Path]:
+    yield from (STAGES / f"{scoring(loaded, name)}.json" for name in loaded.tests.corpora)
+    yield from (STAGES / f"measure@{name}.json" for name in loaded.own_priors)
+    for name in params.GIVEN, params.RENDERED, *loaded.recipes:
+        yield RECIPES / f"{name}.json"
+    yield from (PRIORS / f"{name}.json" for name in loaded.priors)
+    yield from (STARTS / f"{name}.json" for name in loaded.starts)
+    for method, profiles in loaded.methods.items():
+        yield from (PROFILES / f"{method}.{name}.json" for name in profiles)
 
 
 def _modules(folder: Path) -> list[str]:
@@ -374,8 +381,3 @@ def _modules(folder: Path) -> list[str]:
         for file in folder.glob("*.py")
         if file.stem != "__init__" and "." not in file.stem and file.is_file()
     )
-
-
-def _digest(file: Path) -> str:
-    """The SHA-256 of a data file, with CRLF read as LF so that git's line endings do not matter."""
-    return hashlib.sha256(file.read_bytes().replace(b"\r\n", b"\n")).hexdigest()

@@ -43,7 +43,8 @@ def snapshot() -> Iterator[None]:
         _snapshot.reset(token)
 
 
-def _once(function: Callable[..., T], *arguments: object) -> T:
+def once(function: Callable[..., T], *arguments: object) -> T:
+    """Call a function, or return its earlier result for these arguments within a `snapshot`."""
     if (known := _snapshot.get()) is None:
         return function(*arguments)
     key = function, *arguments
@@ -90,7 +91,7 @@ def follow(
                 for alias, source in exports.get(package, {}).items()
                 if last in (alias, ALL)
             )
-            if (file := _once(file_of, name, root, own)) and not within(name, excluded):
+            if (file := once(file_of, name, root, own)) and not within(name, excluded):
                 files[name] = file
                 code = analyse(name, file)
                 if code.exports is None:
@@ -151,7 +152,7 @@ def analyse(module: str, file: Path) -> Syntax:
     Raises:
         VSRError: the file is not valid Python.
     """
-    return _once(_analyse, module, file)
+    return once(_analyse, module, file)
 
 
 def _analyse(module: str, file: Path) -> Syntax:

@@ -1,50 +1,96 @@
-"""Finds the workspace's files that a user's networks and metrics may open by relative paths."""
+"""Finds the workspace's files that a user's code or its options name by relative paths."""
 
 from __future__ import annotations
 
 import ast
+import glob
 import os
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from pipelines import params
+from pipelines.own_code import observed
+from pipelines.params.own_code import entries_in
 from pipelines.support import checkout, digests, user_code
 from pipelines.support.errors import VSRError
 
 _OF_THE_PIPELINE = {"data", "datasets", "mlruns", "report", "results", checkout.NETWORKS.name}
 _TENSORS = (".bin", ".ckpt", ".mat", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensors")
+_READERS = re.compile(r"imread|load_file|safe_open|read_image|decode_image")
+"""Functions that read files unseen by `own_code/watching.py`: OpenCV's, safetensors', torchvision's."""
+_WRITERS = re.compile(r"(save|dump).*|imwrite")
 
 
 def find(root: Path) -> list[Path]:
-    """The topmost existing paths that a string in their code or options names, except footage."""
+    """The files and folders that other nodes need to run the workspace's code, except footage.
+
+    These are the topmost existing paths that a string in the code or its options names, that a key
+    `files` lists, or that the code was seen to open.
+    """
     if not (root / params.FILES["methods"]).is_file():
         return []
     loaded = params.load(root / "params.yaml")
-    users = [(metric.code, metric.options) for metric in loaded.metrics.values()]
-    entries: list[params.MethodProfile] = [*loaded.experiments.values(), *loaded.baselines.values()]
-    for entry in entries:
-        profile = loaded.methods[entry.method][entry.profile]
-        own = f"{checkout.NETWORKS / entry.method}.py:"
-        users.append((profile.network.class_ if profile.network else own, profile.options))
-    texts: set[str] = set()
-    for reference, options in users:
+    texts = {use.name for use in observed.read(root) if use.state != observed.WRITTEN}
+    for reference, values in _code_in_use(loaded):
         with suppress(VSRError):  # a network of `models`, or a file that its stage will miss
             file = user_code.file_of(user_code.split(reference)[0], root)
-            sources = user_code.Repository(file).files.values() if file else ()
-            texts.update(
-                _strings(repr(options)), *(_strings(each.read_bytes()) for each in sources)
-            )
+            texts.update(_strings(repr(values)))
+            for source in user_code.Repository(file).files.values() if file else ():
+                texts.add(os.path.relpath(source, root.resolve()))
+                texts.update(_strings(source.read_bytes()), _formatted_paths(source, root))
     footage = [Path(corpus.source) for corpus in loaded.corpora.values()]
-    paths = {
-        path
-        for path in (Path(os.path.normpath(text)) for text in texts)
-        if not str(path).startswith((".", "/"))
-        and path.parts[0] not in _OF_THE_PIPELINE
-        and os.path.exists(root / path)
-        and not any(source.is_relative_to(path) for source in footage)
-    }
+    paths = set()
+    for text in texts:
+        path = Path(os.path.normpath(text))
+        if str(path).startswith((".", "/")) or not os.path.exists(root / path):
+            continue
+        holds_footage = any(source.is_relative_to(path) for source in footage)
+        # A user's file in `data` is taken along, but none of the folders that stages write there.
+        is_own_data = path.parent == Path("data") and (root / path).is_file()
+        if not holds_footage and (is_own_data or path.parts[0] not in _OF_THE_PIPELINE):
+            paths.add(path)
     return sorted(path for path in paths if paths.isdisjoint(path.parents))
+
+
+def _code_in_use(loaded: params.Params) -> list[tuple[str, object]]:
+    """The reference of each piece of a user's code, with the values that may name its files."""
+    methods: list[params.MethodProfile] = [*loaded.experiments.values(), *loaded.baselines.values()]
+    profiles = [(entry.method, loaded.methods[entry.method][entry.profile]) for entry in methods]
+    for start in loaded.starts.values():
+        if start.profile:
+            profiles.append((start.network, loaded.methods[start.network][start.profile]))
+    code: list[tuple[str, object]] = []
+    for method, profile in profiles:
+        registered = f"{checkout.NETWORKS / method}.py:"
+        reference = profile.network.class_ if profile.network else registered
+        code.append((reference, [profile.options, profile.files]))
+    owners = loaded.metrics, loaded.recipes, loaded.priors, loaded.starts, profiles
+    for entry in entries_in(owners):
+        code.append((entry.code, [entry.options, entry.files]))
+    return code
+
+
+def _formatted_paths(source: Path, root: Path) -> Iterator[str]:
+    """The files that an f-string of a Python file could name, such as `f"kernel_{size}.txt"`."""
+    for node in _nodes(source.read_bytes()):
+        if not isinstance(node, ast.JoinedStr):
+            continue
+        pattern = ""
+        for part in node.values:
+            pattern += glob.escape(str(part.value)) if isinstance(part, ast.Constant) else "*"
+        if re.fullmatch(r"[\w*][\w*./-]*\.\w+", pattern):
+            yield from glob.glob(pattern, root_dir=root)
+
+
+def of_listed(paths: Iterable[str], root: Path) -> dict[str, str]:
+    """The SHA-256 of each file that a key `files` lists, or that lies in a listed folder."""
+    names = []
+    for path in paths:
+        inside = glob.glob("**", root_dir=root / path, recursive=True)
+        names += [path, *(f"{path}/{name}" for name in inside if "__pycache__" not in name)]
+    return _digests(names, root)
 
 
 def of_options(options: Mapping[str, object], root: Path) -> dict[str, str]:
@@ -55,23 +101,29 @@ def of_options(options: Mapping[str, object], root: Path) -> dict[str, str]:
 def of_code(sources: Iterable[Path], root: Path) -> dict[str, str]:
     """The SHA-256 of each file of the workspace that Python files spell out and only read.
 
-    These are files of tensors, and the arguments of `open`. A file that the code also writes is left
-    out, or every run would outdate itself.
+    These are files of tensors, and the arguments of `open` and of readers such as `cv2.imread`.
+    A file that the code also writes is left out, or every run would outdate itself.
     """
     read: set[str] = set()
     written: set[str] = set()
-    for node in (node for file in sources for node in _nodes(file.read_bytes())):
-        read.update(text for text in _texts([node]) if text.endswith(_TENSORS))
-        if isinstance(node, ast.Call):
+    for file in sources:
+        for node in _nodes(file.read_bytes()):
+            read.update(text for text in _texts([node]) if text.endswith(_TENSORS))
+            if not isinstance(node, ast.Call):
+                continue
             name = getattr(node.func, "attr", getattr(node.func, "id", ""))
-            modes = [*node.args[1:2], *(each.value for each in node.keywords if each.arg == "mode")]
-            if name == "open":
-                (written if {*"wax+"} & {*"".join(_texts(modes))} else read).update(
-                    _texts(node.args[:1])
-                )
-            elif name.startswith(("save", "dump")):
+            if name == "open" and _opens_for_writing(node):
+                written.update(_texts(node.args[:1]))
+            elif name == "open" or _READERS.fullmatch(name):
+                read.update(_texts(node.args[:1]))
+            elif _WRITERS.fullmatch(name):
                 written.update(_texts(node.args))
     return _digests(read - written, root)
+
+
+def _opens_for_writing(call: ast.Call) -> bool:
+    modes = [*call.args[1:2], *(each.value for each in call.keywords if each.arg == "mode")]
+    return any(letter in "wax+" for letter in "".join(_texts(modes)))
 
 
 def _digests(texts: Iterable[str], root: Path) -> dict[str, str]:

@@ -152,10 +152,10 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             step.check()
         return
     # Imported here, because they import torch.
-    from pipelines import metrics, networks
+    from pipelines import networks
     from pipelines.evaluation import score
     from pipelines.runtime import placement
-    from pipelines.training import preflight
+    from pipelines.training import given_weights, preflight
     from pipelines.weights import pretrained
 
     if group == "priors":
@@ -163,7 +163,9 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
         if name in loaded.own_priors:
             placement.on_worker(partial(_check_own_prior, loaded, name), reserve=True)
     elif group == "experiments":
-        if placement.is_foreign(loaded.experiments[name].method):
+        experiment = loaded.experiments[name]
+        profile = loaded.methods[experiment.method][experiment.profile]
+        if placement.is_foreign(experiment.method) or any(entries_in(profile)):
             placement.on_worker(partial(preflight.check, loaded, name), reserve=True)
         else:
             preflight.check(loaded, name)
@@ -178,8 +180,8 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
         test = loaded.tests.corpora[name]
         left_out = score.unavailable(test.optional or ())
         measured, _ = score.available([each for each in test.metrics if each not in left_out], None)
-        if own := [each for each in measured if each in loaded.metrics]:
-            placement.on_worker(lambda: all(metrics.get(each).build("cpu") for each in own))
+        for metric in sorted(loaded.metrics.keys() & measured):
+            placement.on_worker(partial(trials.try_all, loaded.metrics[metric]), reserve=True)
     else:
         entry = loaded.starts[name] if group == "starts" else loaded.baselines[name]
         method = entry.network if isinstance(entry, params.Start) else entry.method
@@ -194,7 +196,9 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             path = weights.checkpoint(entry.weights, entry.sha256)
             if isinstance(entry, params.Baseline) and weights.is_path(entry.weights):
                 profile = loaded.methods[entry.method][entry.profile]
-                placement.on_worker(lambda: networks.load_as(path, method, profile.arguments).name)
+                placement.on_worker(
+                    lambda: given_weights.load(entry, path, method, profile.arguments).name
+                )
 
 
 if __name__ == "__main__":

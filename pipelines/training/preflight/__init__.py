@@ -9,10 +9,12 @@ from models.common.registry import is_foreign
 from pipelines import networks, weights
 from pipelines.degradations import recipes
 from pipelines.params import Params, Training, splits
+from pipelines.params.optimisation import OwnDiscriminator
 from pipelines.params.references import NO_PRIOR
+from pipelines.restoring.devices import gpu_allowed
 from pipelines.support import notes
 from pipelines.support.errors import VSRError
-from pipelines.training import objective
+from pipelines.training import objective, trials
 from pipelines.training.preflight import rehearsal
 
 
@@ -36,6 +38,7 @@ def check(loaded: Params, name: str) -> None:
             check_discriminator(network, training)
             objective.backbones(training.losses)
             recipes.check(training.degradation or [])
+            trials.try_on_samples(network, training, "cuda" if gpu_allowed() else "cpu")
         if network.priors and experiment.prior == NO_PRIOR:
             needed = " and ".join(sorted(network.priors))
             raise VSRError(
@@ -88,6 +91,8 @@ def check_discriminator(network: Network, training: Training) -> None:
         VSRError: the network declares another discriminator, or none.
     """
     if training.adversarial is None:
+        return
+    if isinstance(training.adversarial.discriminator, OwnDiscriminator):
         return
     requested = training.adversarial.discriminator.network
     declared = network.discriminator

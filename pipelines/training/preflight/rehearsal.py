@@ -18,6 +18,7 @@ from models.common import foreign
 from pipelines import params
 from pipelines.params import Training
 from pipelines.priors import kinds
+from pipelines.restoring.devices import gpu_allowed
 from pipelines.restoring.runners import prepared
 from pipelines.restoring.speed import PLAIN
 from pipelines.support.errors import VSRError
@@ -161,7 +162,7 @@ def _restore_random_clip(network: Network, shape: tuple[int, ...]) -> Tensor:
         for kind in kinds.of_network(network).values()
     ]
     with (
-        _explain_errors(network, f"on {frames} frames of {width}x{height}", foreign.PADDING),
+        _explain_errors(network, f"on {frames} frames of {width}x{height}", remedy=None),
         torch.no_grad(),
     ):
         prepared(network, _device(), PLAIN, mirrored=False, tiled=False)
@@ -206,17 +207,21 @@ def _trace_backward() -> Iterator[None]:
 
 
 @contextmanager
-def _explain_errors(network: Network, when: str, remedy: str = "correct that") -> Iterator[None]:
+def _explain_errors(
+    network: Network, when: str, remedy: str | None = "correct that"
+) -> Iterator[None]:
+    """Turn an exception into a `VSRError`. Without a `remedy`, the exception decides it."""
     try:
         yield
     except Exception as error:  # foreign code raises anything
+        remedy = remedy or foreign.remedy_for(error)
         raise VSRError(
             f"{network.name} fails {when}: {foreign.explain(error)}; {remedy}."
         ) from error
 
 
 def _device() -> torch.device:
-    return torch.device("cuda" if torch.cuda.is_available() else "cpu")
+    return torch.device("cuda" if gpu_allowed() else "cpu")
 
 
 def _lacks_hardware(error: VSRError) -> bool:

@@ -65,6 +65,8 @@ def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage
         "score": of_recipe,
         "train": of_profile,
         "report": {fingerprints.RECIPES},
+        "prior": {fingerprints.PRIORS / "${item.prior}.json"},
+        "start": {fingerprints.STARTS / "${key}.json"},
     }
     assert {*paths} - of_networks == {
         fingerprints.STAGES / ("${item.code}.json" if module == "score" else f"{module}.json"),

@@ -1,0 +1,200 @@
+"""A fingerprint covers what a user's code names, and what it was seen to use."""
+
+import os
+import shutil
+import sys
+import textwrap
+
+import pytest
+import torch
+
+from pipelines import networks, params
+from pipelines.own_code import Piece, observed
+from pipelines.runtime.dependencies import fingerprints, named_files
+from pipelines.support import checks
+
+PARAMS = """
+    version: 3
+    corpora: {own: {kind: frames, source: ../clips, split: test}}
+    degradations: [first, second]
+    experiments: {}
+    baselines: {}
+    tests:
+      corpora:
+        own: {split: test, passes: {window: 100, overlap: 10}, protocols: [y], metrics: [psnr]}
+      degradations: [first]
+"""
+STEP = "[{op: own, code: 'networks/%s.py:step', takes: frame, %s}, {op: bicubic, scale: 4}]"
+READS_BY_OPTION = """
+    import numpy as np
+    def step(frame, number=1, noise=0):
+        return frame * float(np.loadtxt(f"gain_{number}.txt"))
+"""
+
+
+class Workspace:
+    """A workspace with the recipes `first` and `second`, whose steps run as in a stage."""
+
+    def __init__(self, root):
+        self.root = root
+        self.write("params.yaml", PARAMS)
+        self.write("recipes/methods.yaml", "{}")
+        self.write("gain_1.txt", "1")
+        self.write("gain_2.txt", "2")
+
+    def write(self, name, text):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / name).write_text(textwrap.dedent(text))
+
+    def define(self, source, first="options: {}", second="options: {number: 2}", file="mine"):
+        self.write("networks/mine.py", source)
+        recipes = f"first: {STEP % ('mine', first)}\nsecond: {STEP % (file, second)}"
+        self.write("recipes/degradations.yaml", recipes)
+
+    def piece(self, recipe):
+        entry = params.load(self.root / "params.yaml").recipes[recipe][0]
+        return Piece(entry, "the step", root=self.root)
+
+    def run(self):
+        for recipe in "first", "second":
+            self.piece(recipe)(torch.ones(1))
+
+    def fingerprints(self):
+        paths = {name: fingerprints.RECIPES / f"{name}.json" for name in ("first", "second")}
+        return {name: fingerprints.content(path, self.root) for name, path in paths.items()}
+
+    def outdated_by(self, name, text):
+        before = self.fingerprints()
+        self.write(name, text)
+        return [recipe for recipe, now in self.fingerprints().items() if now != before[recipe]]
+
+
+@pytest.fixture
+def workspace(tmp_path, monkeypatch):
+    made = Workspace(tmp_path / "ws")
+    monkeypatch.chdir(made.root)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.setattr(checks, "current", checks.Session(str(tmp_path), lambda path: False))
+    return made
+
+
+def test_a_computed_path_outdates_only_its_reader_and_only_once_it_is_edited(workspace):
+    workspace.define(READS_BY_OPTION)
+    before = workspace.fingerprints()
+    workspace.run()
+    assert workspace.fingerprints() == before
+    assert workspace.outdated_by("gain_2.txt", "0.5") == ["second"]
+    edited = workspace.fingerprints()
+    workspace.run()
+    assert workspace.fingerprints() == edited
+    workspace.write("gain_2.txt", "2")
+    assert workspace.fingerprints() == before
+
+
+def test_a_clone_comes_to_the_same_verdict(workspace, tmp_path):
+    workspace.define(READS_BY_OPTION)
+    workspace.run()
+    workspace.write("gain_1.txt", "0.5")
+    expected = workspace.fingerprints()
+    ignored = shutil.ignore_patterns(".vsr")
+    workspace.root = shutil.copytree(workspace.root, tmp_path / "clone", ignore=ignored)
+    assert workspace.fingerprints() == expected
+
+
+def test_the_record_outlasts_a_checkout_and_a_conflict(workspace):
+    workspace.define(READS_BY_OPTION)
+    workspace.run()
+    record = (workspace.root / observed.FILE).read_text()
+    (workspace.root / observed.FILE).unlink()
+    assert workspace.outdated_by("gain_1.txt", "0.5") == ["first"]
+    shutil.rmtree(workspace.root / ".vsr")
+    workspace.write(observed.FILE, f"<<<<<<< ours\n{record}=======\n>>>>>>> theirs\n")
+    assert workspace.outdated_by("gain_2.txt", "0.5") == ["second"]
+
+
+def test_a_module_behind_sys_path_counts_for_all_that_import_it(workspace):
+    source = """
+        import sys
+        sys.path.insert(0, "library")
+        import hidden_helper
+        def step(frame, number=1): return frame
+    """
+    workspace.write("library/hidden_helper.py", "GAIN = open('gain_' + '1.txt').read()")
+    workspace.write("networks/other.py", source)
+    workspace.define(source, file="other")
+    sys.path_importer_cache.pop("library", None)
+    workspace.run()
+    assert workspace.outdated_by("gain_1.txt", "0.5") == ["first", "second"]
+    assert workspace.outdated_by("library/hidden_helper.py", "GAIN = 3") == ["first", "second"]
+
+
+def test_a_new_file_in_a_listed_folder_counts(workspace):
+    workspace.write("kernels/a.txt", "1")
+    workspace.define("import glob\ndef step(frame, number=1): return glob.glob('kernels/*')")
+    workspace.run()
+    assert workspace.outdated_by("kernels/b.txt", "1") == ["first", "second"]
+
+
+def test_a_file_that_the_code_also_writes_does_not_count(workspace):
+    workspace.define("""
+        from pathlib import Path
+        def step(frame, number=1):
+            file = Path(f"gain_{number}.txt")
+            file.write_text(file.read_text() + "1")
+    """)
+    before = workspace.fingerprints()
+    workspace.run()
+    workspace.run()
+    assert workspace.fingerprints() == before
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_forked_process_is_observed(workspace):
+    workspace.define(READS_BY_OPTION)
+    piece = workspace.piece("first")
+    piece.reset()
+    if (child := os.fork()) == 0:
+        try:
+            piece(1.0)
+        finally:
+            os._exit(0)
+    os.waitpid(child, 0)
+    assert workspace.outdated_by("gain_1.txt", "0.5") == ["first"]
+
+
+def test_listed_files_count_without_a_run_and_reach_other_nodes(workspace):
+    workspace.write("tables/deep/a.png", "1")
+    workspace.define(READS_BY_OPTION, first="files: [tables]")
+    assert workspace.outdated_by("tables/deep/a.png", "22") == ["first"]
+    assert list(map(str, named_files.find(workspace.root))) == [
+        "gain_1.txt",
+        "gain_2.txt",
+        "tables",
+    ]
+
+
+def test_an_imported_package_counts_by_its_version(workspace, monkeypatch):
+    workspace.define("import yaml\ndef step(frame, number=1): return frame")
+    workspace.run()
+    before = workspace.fingerprints()
+    monkeypatch.setattr(observed, "version", lambda package: None)  # a head node may lack it
+    assert workspace.fingerprints() == before
+    monkeypatch.setattr(observed, "version", lambda package: "99")
+    assert b'"package yaml": "99"' in workspace.fingerprints()["first"]
+
+
+def test_a_network_is_observed_in_its_forward_pass(workspace, monkeypatch):
+    workspace.define("""
+        import numpy as np, torch
+        class Net(torch.nn.Module):
+            def forward(self, clip):
+                return clip * float(np.loadtxt("gain_" + "1.txt"))
+    """)
+    profile = "{network: {class: 'networks/mine.py:Net', scale: 1, takes: clip}}"
+    workspace.write("recipes/methods.yaml", f"gained: {{plain: {profile}}}")
+    monkeypatch.setenv("VSR_NETWORKS", str(workspace.root / "networks"))
+    networks.create("gained").eval()(torch.ones(1, 2, 3, 4, 4))
+    path = fingerprints.NETWORKS / "gained.json"
+    assert "gain_1.txt" not in fingerprints.of(path, workspace.root)
+    workspace.write("gain_1.txt", "0.5")
+    assert "gain_1.txt" in fingerprints.of(path, workspace.root)

@@ -25,6 +25,7 @@ _POSIX_ONLY = {
     "clean",
     "debug",
     "doctor",
+    "import",
     "init",
     "jobs",
     "migrate",
@@ -74,6 +75,7 @@ def application() -> typer.Typer:
     from pipelines.cli.diagnose import diagnose, pick
     from pipelines.cli.footage import degrade, export
     from pipelines.cli.help import Group, command_class, description
+    from pipelines.cli.importing import import_options
     from pipelines.cli.migrate import migrate
     from pipelines.cli.networks import card, export_network
     from pipelines.cli.paper import viewers
@@ -95,12 +97,25 @@ def application() -> typer.Typer:
     groups: dict[str, tuple[Callable[..., None], ...]] = {
         "Your footage": (restore, tune, preview, diagnose, pick, degrade, score),
         "Networks and data sets": (weights, card, export_network, fetch),
-        "Comparisons in a workspace": (init, add, repro, report, compare, viewers, ui, export),
+        "Comparisons in a workspace": (
+            init,
+            add,
+            import_options,
+            repro,
+            report,
+            compare,
+            viewers,
+            ui,
+            export,
+        ),
         "A remote cluster": (submit, jobs),
         "Maintenance": (doctor, debug, migrate, clean, sources),
     }
     for heading, commands in groups.items():
         for command in commands:
             layout = command_class(PANELS if command is restore else {})
-            app.command(cls=layout, help=description(command), rich_help_panel=heading)(command)
+            name = "import" if command is import_options else None  # a keyword of Python
+            app.command(name, cls=layout, help=description(command), rich_help_panel=heading)(
+                command
+            )
     return app

@@ -1,0 +1,1 @@
+"""`vsr import` against BasicSR itself: how many files are exact (`census`), and `lockstep`."""

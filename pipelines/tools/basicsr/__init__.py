@@ -1,0 +1,14 @@
+"""`vsr import`: translates an option file of BasicSR into entries of a workspace.
+
+Read `translation.py` first. It calls the other files in this order:
+
+- `option_file.py` reads the YAML as data, and `account.py` records what becomes of each key.
+- `fork.py` finds classes by their registered names, without running the fork's code.
+  `known_classes.py` says what BasicSR's own model and data set classes do.
+- `datasets.py` makes the corpora, `scoring.py` their tests, and `network.py` the network with its
+  weights.
+- `recipe.py` makes the training, with `optimisation.py`, `losses.py` and `realesrgan.py`.
+- `draft.py` names the entries, and adds them to the workspace's files.
+
+`summary.py` writes what the command prints. The manual is docs/basicsr.md.
+"""

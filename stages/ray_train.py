@@ -26,7 +26,7 @@ from pipelines.training.loop import Task
 from pipelines.training.optimisation.selection import describe
 from pipelines.training.saved_network import Record
 from pipelines.training.state import final_weights, load
-from pipelines.training.validation import long_clip
+from pipelines.training.validation import long_clip, split_of
 from stages.common import ROOT
 
 
@@ -52,7 +52,7 @@ def train(
     """
     earlier = finished.find_training(stage)
     # Errors in the recipe surface here, before the training waits for its GPUs.
-    task_notes, long = placement.on_worker(partial(_inspect, build))
+    task_notes, long, split = placement.on_worker(partial(_inspect, build, schedule))
     show(task_notes)
     tracking.preflight()
     recorded_params = {
@@ -84,13 +84,18 @@ def train(
         network = create()
         network.load_state_dict(weights)
         keep_best = getattr(schedule, "keep", None) == "best"
-        notes = describe(outcome, schedule.iterations, keep_best) if outcome else []
+        notes = describe(outcome, schedule.iterations, keep_best, split) if outcome else []
         if outcome and notes:
             record |= {"kept": outcome, "notes": all_notes(outcome["steps"], notes)}
+        psnr = outcome["psnr"] if outcome else None
+        if earlier:
+            psnr = earlier.record.get("validation_psnr", psnr)
+        if psnr is not None and split == "validation":
+            record["validation_psnr"] = psnr
         points = {}
         if long is not None and (loss := long.try_loss(network)) is not None:
             steps = outcome["steps"] if outcome else schedule.iterations
-            points[steps] = {"validation/long_clip_loss": loss}
+            points[steps] = {f"{split}/long_clip_loss": loss}
             show(diverging := long_clip.describe(loss))
             record["notes"] += diverging
         return saved_network.write(out, network, record), notes, points, network.restores
@@ -136,7 +141,9 @@ def train(
         )
 
 
-def _inspect(build: Callable[[], Task]) -> tuple[list[Note], long_clip.LongClip | None]:
-    """Build a task, and return its notes and the excerpt for its last validation."""
+def _inspect(
+    build: Callable[[], Task], schedule: Schedule
+) -> tuple[list[Note], long_clip.LongClip | None, str]:
+    """Build a task; return its notes, the excerpt for its check of drift, and its `split_of`."""
     task = build()
-    return getattr(task, "notes", []), long_clip.LongClip.of(task)
+    return getattr(task, "notes", []), long_clip.LongClip.of(task), split_of(task.views, schedule)

@@ -10,3 +10,10 @@ Images = dict[str, np.ndarray]
 """Images to log by name, (H, W, 3) uint8 RGB."""
 Points = dict[int, Metrics]
 """Points of the training curves: the metrics, keyed by step."""
+
+
+def score_name(split: str) -> str:
+    """What messages call the PSNR that a training measures on the clips of a split."""
+    if split == "validation":
+        return "the validation"
+    return f"the PSNR on {'training' if split == 'train' else split} clips"

@@ -8,7 +8,7 @@ from typing import Protocol
 
 import numpy as np
 
-from pipelines.monitoring import COLLAPSE, Images, Metrics, Points
+from pipelines.monitoring import COLLAPSE, Images, Metrics, Points, score_name
 
 _INTERVAL = 5.0
 """Seconds between progress lines."""
@@ -45,6 +45,8 @@ class TrainingLog:
         say: prints a line.
         tracker: stores metrics and images.
         batch: samples of a step over all workers, for `samples_per_second`.
+        split: the clips that the training is scored on, which names those curves; see
+            `pipelines.training.validation.split_of`.
     """
 
     def __init__(
@@ -53,11 +55,13 @@ class TrainingLog:
         say: Callable[[str], None],
         tracker: Tracker | None = None,
         batch: int | None = None,
+        split: str = "validation",
     ) -> None:
         self._iterations = iterations
         self._say = say
         self._tracker = tracker
         self._batch = batch
+        self._split = split
         self._interval = max(1, iterations // _POINTS)
         self._losses: dict[str, list[float]] = {}
         self._unsent: Points = {}
@@ -118,12 +122,12 @@ class TrainingLog:
             if self._highest - metrics["psnr"] > COLLAPSE and not self._collapsed:
                 self._collapsed = True
                 self._say(
-                    f"warning: the validation fell from {self._highest:.2f} to "
+                    f"warning: {score_name(self._split)} fell from {self._highest:.2f} to "
                     f"{metrics['psnr']:.2f} dB at step {step}, and the training may have diverged: "
                     "lower `rate`."
                 )
         self._unsent.setdefault(step, {}).update(
-            {f"validation/{name}": value for name, value in metrics.items()}
+            {f"{self._split}/{name}": value for name, value in metrics.items()}
         )
         self._send()
         if self._tracker is not None and images:

@@ -61,6 +61,8 @@ class Record(TypedDict, total=False):
     prior: PriorRecord
     kept: Outcome
     """How the training ended, if it selected its weights, stopped early or collapsed."""
+    validation_psnr: float
+    """The PSNR on Y of the saved weights, in dB, if the training had validation clips."""
     adaptation: dict[str, Any]
     """`params.Adaptation`, if the network adapts to every clip before restoring it."""
     prompt: str

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from pipelines.params import Params
 from pipelines.results import Cell
+
+VALIDATION = "validation_psnr"
+"""The key of the validation score, here and in the record of a trained network."""
 
 
 def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
@@ -15,7 +20,8 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
 
     `metrics/<method>.json` has the metrics that the suites show, as
     `corpus: {degradation: {metric: value}}`, so that `dvc metrics show` prints a line for each
-    method. `scores.json` has a row with all metrics and the cost of each result.
+    method. It begins with `validation_psnr` if the method was trained with validation clips.
+    `scores.json` has a row with all metrics and the cost of each result.
 
     Args:
         cells: the results, in output order.
@@ -24,13 +30,15 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
     """
     shown = list(dict.fromkeys(name for suite in params.suites.values() for name in suite.metrics))
     rows: list[dict[str, object]] = []
-    by_method: dict[str, dict[str, dict[str, dict[str, float]]]] = {}
+    by_method: dict[str, dict[str, Any]] = {}
     for cell in cells:
         if not cell.applicable or cell.lead_protocol is None:
             continue
         scores = cell.protocols[cell.lead_protocol].metrics
         kept = {name: scores[name] for name in shown if name in scores}
-        by_method.setdefault(cell.method, {}).setdefault(cell.corpus, {})[cell.degradation] = kept
+        if cell.method not in by_method:
+            by_method[cell.method] = _validation_score(cell)
+        by_method[cell.method].setdefault(cell.corpus, {})[cell.degradation] = kept
         row = {
             "method": cell.method,
             "pair": f"{cell.corpus}/{cell.degradation}",
@@ -46,6 +54,18 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
     for method, method_scores in by_method.items():
         _write(out / "metrics" / f"{method}.json", method_scores)
     _write(out / "scores.json", rows)
+
+
+def _validation_score(cell: Cell) -> dict[str, Any]:
+    """The validation score of the training behind a result; empty if its record has none."""
+    root = cell.folder.parents[3]  # results/<method>/<corpus>/<degradation>
+    file = root / "data" / "trained" / cell.method / "model.json"
+    if not file.is_file():
+        return {}
+    record = json.loads(file.read_bytes())
+    psnr = record.get(VALIDATION, math.nan)
+    is_its_training = record.get("run_key") == cell.run_key
+    return {VALIDATION: psnr} if is_its_training and math.isfinite(psnr) else {}
 
 
 def _write(path: Path, content: object) -> None:

@@ -62,6 +62,7 @@ from pipelines.support.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.loop import Task, fit
 from pipelines.training.state import Checkpoints, State, is_damaged, newest
+from pipelines.training.validation import split_of
 
 log = logging.getLogger(__name__)
 
@@ -321,8 +322,13 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
         if config["tracker"]
         else None
     )
+    task = config["build"]()
     progress = TrainingLog(
-        schedule.iterations, say, DriverTracker(driver, outbox) if outbox else None, schedule.batch
+        schedule.iterations,
+        say,
+        DriverTracker(driver, outbox) if outbox else None,
+        schedule.batch,
+        split_of(task.views, schedule),
     )
 
     stopwatch = ledger.Stopwatch()
@@ -335,7 +341,6 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
         progress.validated(step, metrics, images)
         stopwatch.validation()
 
-    task = config["build"]()
     frozen = partial(task.learners[0].frozen_weights, schedule.iterations)
     checkpoints = Checkpoints(checkpoint, frozen)
     state = newest(checkpoint, say if rank == 0 else _ignore, frozen())

@@ -11,7 +11,7 @@ from typing import Any, TypedDict
 import torch
 from torch import Tensor, nn
 
-from pipelines.monitoring import COLLAPSE
+from pipelines.monitoring import COLLAPSE, score_name
 
 BLENDS = (0.75, 0.5, 0.25)
 """The blends to try, each as the share of the best trained weights; the rest is initial weights."""
@@ -131,10 +131,13 @@ def mix(first: Mapping[str, Tensor], second: Mapping[str, Tensor], share: float)
     }
 
 
-def describe(outcome: Outcome, iterations: int, keep_best: bool) -> list[str]:
+def describe(
+    outcome: Outcome, iterations: int, keep_best: bool, split: str = "validation"
+) -> list[str]:
     """Return model-card notes on a collapse, an early stop and the step that was kept.
 
-    The list is empty for an ordinary training that keeps its last weights.
+    The list is empty for an ordinary training that keeps its last weights. `split` names the clips
+    that the PSNRs were measured on.
     """
     notes = []
     if outcome["highest_psnr"] - outcome["last_psnr"] > COLLAPSE:
@@ -144,7 +147,7 @@ def describe(outcome: Outcome, iterations: int, keep_best: bool) -> list[str]:
             else "these last weights were kept; lower `rate`, or set `keep: best`"
         )
         notes.append(
-            f"the validation collapsed from {outcome['highest_psnr']:.2f} to "
+            f"{score_name(split)} collapsed from {outcome['highest_psnr']:.2f} to "
             f"{outcome['last_psnr']:.2f} dB: {advice}"
         )
     if outcome["steps"] < iterations:

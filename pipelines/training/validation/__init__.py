@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -12,6 +12,7 @@ from pipelines import networks
 from pipelines.clips.levels import to_frame
 from pipelines.clips.store import Clip, Store
 from pipelines.monitoring import Images, Metrics
+from pipelines.params import Schedule, Training
 from pipelines.support.psnr import luma, psnr
 
 SIDE = 256
@@ -26,20 +27,42 @@ TEST_CLIPS = 8
 All 7,824 of Vimeo-90K would take hours per validation.
 """
 
+TRAINING_CLIPS = 2
+"""The number of training clips that stand in if a corpus has no other split."""
+
 
 def clips(store: Store) -> list[Clip]:
-    """Return the clips to validate on.
+    """Return the clips that a training's PSNR curve is measured on.
 
-    These are the validation split or, if there is none, the first `TEST_CLIPS` clips of the test
-    split, in the order of the store's manifest.
+    These are the validation split. Without one, they are the first `TEST_CLIPS` test clips, or else
+    the first `TRAINING_CLIPS` training clips, in the order of the store's manifest.
 
     Raises:
-        VSRError: the store has neither validation nor test clips.
+        VSRError: the store has no clips.
     """
-    # REDS4 and Vimeo-90K have no validation split. Test clips are only used to plot a curve: a
-    # recipe that selects weights by validation holds out training clips instead.
+    # REDS4 and Vimeo-90K have no validation split. The other splits are only used to plot a curve:
+    # a recipe that selects weights by validation holds out training clips instead.
     splits = {clip.attributes.split for clip in store.clips.values()}
-    return store.split("validation") if "validation" in splits else store.split("test")[:TEST_CLIPS]
+    if "validation" in splits:
+        return store.split("validation")
+    if "test" in splits:
+        return store.split("test")[:TEST_CLIPS]
+    return store.split("train")[:TRAINING_CLIPS]
+
+
+def split_of(views: Sequence[object], schedule: Schedule) -> str:
+    """Say which clips a task's scores are measured on: `validation`, `test` or `train`.
+
+    Curves and messages carry this word, so that no other score passes for a validation score.
+    Training clips that were held out count as `validation`.
+
+    Args:
+        views: the task's items to validate on. Each is a clip, or has one as its `clip`.
+    """
+    if not views or (isinstance(schedule, Training) and schedule.selects):
+        return "validation"
+    clip = getattr(views[0], "clip", views[0])
+    return clip.attributes.split if isinstance(clip, Clip) else "validation"
 
 
 @dataclass(frozen=True)

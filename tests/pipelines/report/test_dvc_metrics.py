@@ -55,6 +55,17 @@ def test_the_metrics_shown_are_those_of_the_suites_under_the_lead_protocol(
     )
 
 
+@pytest.mark.parametrize("same_training", [True, False])
+def test_a_validation_score_comes_first(same_training: bool, tmp_path: Path) -> None:
+    cell = load(fabricated.results(tmp_path / "results"))[0]
+    record = {"run_key": cell.run_key if same_training else "later", "validation_psnr": 27.5}
+    (tmp_path / "data/trained" / cell.method).mkdir(parents=True)
+    (tmp_path / "data/trained" / cell.method / "model.json").write_text(json.dumps(record))
+    dvc_metrics.write([cell], fabricated.params(), tmp_path / "dvc")
+    found = json.loads((tmp_path / "dvc" / "metrics" / f"{cell.method}.json").read_text())
+    assert list(found) == ["validation_psnr"] * same_training + [cell.corpus]
+
+
 def test_inapplicable_cells_are_left_out(cells: list[Cell], tmp_path: Path) -> None:
     changes = {
         "applicable": False,

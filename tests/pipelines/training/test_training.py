@@ -227,6 +227,7 @@ def test_without_a_validation_split_the_first_test_clips_are_used(
         {"a": "train", **dict.fromkeys(names, split), **({"t": "test"} if split != "test" else {})},
     )
     assert [clip.name for clip in validation.clips(lr)] == names[:seen]
+    assert validation.split_of(validation.clips(lr), schedule=None) == split
     kept: list[validation.Compared] = []
     images = validation.images
 

@@ -42,6 +42,8 @@ def report(arguments: Namespace) -> None:
     report_state.note(ROOT, read, runs)
     if warning := outdated.count(outdated.rows(loaded, marked)):
         log.warning(warning)
+    for sentence in answer.unranked(loaded, cells):
+        log.warning(sentence)
     answers = next(iter(answer.by_metric(loaded, cells)), [])
     paper_verdicts = verdicts.of_results(loaded, cells)
     sentences = (

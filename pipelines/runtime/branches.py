@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from pipelines import params
 from pipelines.runtime.dvc import experiments
+from pipelines.runtime.git import git
 from pipelines.support import digests, settings
 
 DETACHED = "HEAD"
@@ -124,18 +124,3 @@ def _deleted_branches(root: Path, default: str, existing: set[str]) -> set[str]:
 def _reflog(root: Path, references: str) -> str:
     """The messages of git's record of how these references have moved, one per line."""
     return git(root, "log", "--walk-reflogs", "--format=%gs", references, "--") or ""
-
-
-def git(root: Path, *arguments: str) -> str | None:
-    """Return the output of a git command; None if git, the repository or the commit is missing."""
-    try:
-        process = subprocess.run(
-            ["git", "-C", str(root), *arguments],
-            capture_output=True,
-            encoding="utf-8",
-            errors="replace",
-            timeout=30,
-        )
-    except (OSError, subprocess.TimeoutExpired):
-        return None
-    return process.stdout.strip() if process.returncode == 0 else None

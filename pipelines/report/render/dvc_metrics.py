@@ -34,7 +34,7 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
     for cell in cells:
         if not cell.applicable or cell.lead_protocol is None:
             continue
-        scores = cell.protocols[cell.lead_protocol].metrics
+        scores = cell.complete_metrics(cell.lead_protocol)
         kept = {name: scores[name] for name in shown if name in scores}
         if cell.method not in by_method:
             by_method[cell.method] = _validation_score(cell)

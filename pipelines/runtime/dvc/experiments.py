@@ -16,7 +16,8 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.runtime.dependencies import named_files
-from pipelines.support import user_code
+from pipelines.runtime.git import git
+from pipelines.support import checkout, user_code
 from pipelines.support.errors import VSRError
 
 NAME = "DVC_EXP_NAME"
@@ -30,6 +31,9 @@ PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
 COPIES = Path(".dvc", "tmp", "exps")
 _FOLDERS_OF_DVC = ("cache", "celery", "run", "standalone")
 """Folders that DVC creates in `COPIES` on demand. It would write through a link of such a name."""
+
+_OWN_FILES = ("networks", "recipes", "splits")
+_MAX_ADDED_BYTES = 1_000_000
 
 
 def original(root: Path) -> Path:
@@ -65,9 +69,33 @@ def prepare(root: Path, environment: Mapping[str, str]) -> None:
         link_paths(root)
 
 
+def add_new_files(root: Path) -> list[str]:
+    """Run `git add` on the new files in `_OWN_FILES`, so that queued experiments contain them.
+
+    Git then records each experiment with the code that it ran. Large files, and those that git
+    ignores or cannot add, stay out: `link_paths` links those of networks/ into the copy.
+
+    Returns:
+        The added paths, relative to the workspace `root`.
+    """
+    untracked = git(root, "ls-files", "--others", "--exclude-standard", "-z", "--", *_OWN_FILES)
+    added = []
+    for name in (untracked or "").split("\0"):
+        file = root / name  # a repository inside this one is listed as a folder
+        if file.is_file() and file.stat().st_size <= _MAX_ADDED_BYTES:
+            added.append(name)
+    if added and git(root, "--literal-pathspecs", "add", "--", *added) is None:
+        raise VSRError(
+            f"git cannot add {added[0]}, which the experiment needs: run `git add` on it."
+        )
+    return added
+
+
 def link_paths(root: Path) -> None:
     """Make the relative paths of params.yaml resolve from a copy of a workspace; see `prepare`."""
     inside = named_files.find(original(root))
+    if (original(root) / checkout.NETWORKS).is_dir():
+        inside.append(checkout.NETWORKS)
     for key, text in _paths(params.load(root / "params.yaml")):
         path = Path(os.path.normpath(text))
         if path.is_absolute() or not path.name or not os.path.exists(original(root) / path):
@@ -165,22 +193,25 @@ def _link_inside(root: Path, paths: list[Path]) -> None:
     """Link into the workspace's copy the files under `paths` that git and DVC do not provide."""
     from dvc.repo import Repo
 
+    links: list[Path] = []
+    for path in paths:
+        first = next((part for part in reversed(path.parents) if not (root / part).exists()), path)
+        links += _missing_paths(root / first, original(root) / first)
+    if not links:
+        return
     with Repo(str(root)) as repo:
         outs = [Path(out.fs_path) for out in repo.index.outs]
         top = Path(repo.scm.root_dir)
-    for path in paths:
-        first = next((part for part in reversed(path.parents) if not (root / part).exists()), path)
-        for link in _missing_paths(root / first, original(root) / first):
-            if any(link.is_relative_to(out) or out.is_relative_to(link) for out in outs):
-                continue
-            link.symlink_to(original(root) / link.relative_to(root))
-            # DVC commits dependencies that git does not ignore, and `dvc exp apply` would then
-            # replace the real files with the link.
-            with (top / ".git" / "info" / "exclude").open("a", encoding="utf-8") as excluded:
-                print(
-                    "/" + re.sub(r"([][*?\\ ])", r"\\\1", link.relative_to(top).as_posix()),
-                    file=excluded,
-                )
+    for link in links:
+        is_output = any(link.is_relative_to(out) or out.is_relative_to(link) for out in outs)
+        if is_output or os.path.lexists(link):  # two paths may lead to the same link
+            continue
+        link.symlink_to(original(root) / link.relative_to(root))
+        # DVC commits dependencies that git does not ignore, and `dvc exp apply` would then
+        # replace the real files with the link.
+        pattern = re.sub(r"([][*?\\ ])", r"\\\1", link.relative_to(top).as_posix())
+        with (top / ".git" / "info" / "exclude").open("a", encoding="utf-8") as excluded:
+            print(f"/{pattern}", file=excluded)
 
 
 def _missing_paths(copy: Path, source: Path) -> Iterator[Path]:
@@ -189,4 +220,5 @@ def _missing_paths(copy: Path, source: Path) -> Iterator[Path]:
         yield copy
     elif copy.is_dir() and source.is_dir() and not copy.is_symlink():
         for child in sorted(source.iterdir()):
-            yield from _missing_paths(copy / child.name, child)
+            if child.name != "__pycache__":
+                yield from _missing_paths(copy / child.name, child)

@@ -1,6 +1,6 @@
 """All patches of private parts of DVC and Ray. `is_known` guards them against other versions.
 
-Three correct behaviour: `dvc_experiments` makes `--set-param` work with YAML aliases, and `loopback`
+Three correct behaviour: `dvc_experiments` makes `--set-param` and sweeps work, and `loopback`
 and `rendezvous` keep local ports on 127.0.0.1, on any version. The others save time and change no
 result; `VSR_SHORTCUTS=0` switches them off.
 benchmarks/README.md has the work that each avoids, and the time that it saves.

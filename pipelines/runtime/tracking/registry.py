@@ -118,7 +118,8 @@ def best(suite: Suite, cells: list[Cell]) -> str | None:
         values = {}
         for cell in cells:
             pair = cell.corpus, cell.degradation
-            if cell.method == method and pair in pairs and cell.applicable and cell.lead_protocol:
+            is_ranked = cell.applicable and not cell.partial
+            if cell.method == method and pair in pairs and is_ranked and cell.lead_protocol:
                 value = cell.protocols[cell.lead_protocol].metrics.get(metric.name)
                 if value is not None:
                     values[pair] = value

@@ -291,6 +291,18 @@ class Run:
             log_texts(client, self.id, {}, changes)
 
     @surviving_deletion
+    def add_params(self, params: Mapping[str, str]) -> None:
+        """Log those params that the run lacks. MLflow lets none change its value.
+
+        Raises:
+            VSRError: MLflow does not answer or reports an error.
+        """
+        texts = {valid_key(key): redact(value) for key, value in params.items()}
+        with self._connect() as client:
+            logged = client.get_run(self.id).data.params
+            log_texts(client, self.id, {key: texts[key] for key in texts if key not in logged}, {})
+
+    @surviving_deletion
     def finish(self, status: Status) -> None:
         """End the run with that status.
 

@@ -23,6 +23,9 @@ METHODS = "vsr/methods"
 EVALUATIONS = "vsr/evaluations"
 MEASUREMENTS = "vsr/measurements"
 
+KEPT_PSNR = "validation/kept_psnr"
+"""The metric by which a sweep's trainings are ranked: the validation PSNR of the saved weights."""
+
 MAX_METRICS = 40
 """A run has fewer metrics than this; more make MLflow's tables and charts slow and unreadable."""
 
@@ -214,7 +217,8 @@ def _values(result: Result) -> dict[str, float]:
     # MLflow shows metrics in the order of logging.
     values: dict[str, float] = {}
     for protocol, means in sorted(result.protocols.items(), key=lambda item: item[0] != lead):
-        added = {metric_name(protocol, name): float(value) for name, value in means.metrics.items()}
+        complete = result.complete_metrics(protocol)
+        added = {metric_name(protocol, name): float(value) for name, value in complete.items()}
         added[f"{protocol}/lossless_frames"] = float(means.lossless)
         if protocol == lead or len(values | added) + _COSTS < MAX_METRICS:
             values |= added

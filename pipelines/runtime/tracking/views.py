@@ -81,10 +81,51 @@ def save_view(
         *(f"metrics.`{key}`" for key in [*metrics, against]),
         *(f"params.`{key}`" for key in params),
     ]
-    state = {
+    state = _state(name, title, where, columns, charts)
+    _save(experiment, name, state | {"orderByKey": f"params.`{params[-1]}`", "orderByAsc": True})
+
+
+def save_comparison(
+    experiment: str, name: str, *, tag: str, params: Sequence[str], metric: str, curve: str
+) -> None:
+    """Save or replace a view that ranks the runs which have a tag, with the highest score first.
+
+    Args:
+        experiment, name: as for `save_view`.
+        tag: selects the runs, and is the first column.
+        params: the further columns. Each also gets a scatter plot of the score.
+        metric: the score.
+        curve: a metric to plot over the steps.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
+    charts: list[dict[str, object]] = [
+        {
+            "type": "LINE",
+            "uuid": f"{name}-{curve}",
+            "metricKey": curve,
+            "selectedMetricKeys": [curve],
+            "xAxisKey": "step",
+            "scaleType": "linear",
+            "xAxisScaleType": "linear",
+            "lineSmoothness": 0,
+        }
+    ]
+    for key in params:
+        axes = {"xaxis": {"type": "PARAM", "key": key}, "yaxis": {"type": "METRIC", "key": metric}}
+        charts.append({"type": "SCATTER", "uuid": f"{name}-{key}", **axes})
+    columns = [f"tags.`{tag}`", f"metrics.`{metric}`", *(f"params.`{key}`" for key in params)]
+    state = _state(name, name, f"tags.`{tag}` LIKE '%'", columns, charts)
+    _save(experiment, name, state | {"orderByKey": f"metrics.`{metric}`", "orderByAsc": False})
+
+
+def _state(
+    name: str, title: str, where: str, columns: Sequence[str], charts: Sequence[dict[str, object]]
+) -> dict[str, object]:
+    """The settings of a view as MLflow's UI stores them, except for the order of its rows."""
+    return {
         "searchFilter": where,
-        "orderByKey": f"params.`{params[-1]}`",
-        "orderByAsc": True,
         "startTime": "ALL",
         "lifecycleFilter": "Active",
         "modelVersionFilter": "All Runs",
@@ -101,6 +142,10 @@ def save_view(
             for chart in charts
         ],
     }
+
+
+def _save(experiment: str, name: str, state: dict[str, object]) -> None:
+    """Store a view in a tag of its experiment, unless the tag has these settings already."""
     packed = "deflate;" + base64.b64encode(zlib.compress(json.dumps(state).encode())).decode()
     key = f"{_TAG}{name}"
     store = uri()

@@ -3,21 +3,22 @@ people with one remote.
 """
 
 import csv
+import json
 import os
 import re
 import shlex
 import shutil
-import sqlite3
 import sys
-from contextlib import closing
 
 import pytest
 import yaml
+from mlflow import MlflowClient
 
 from pipelines import params
+from pipelines.runtime import tracking
 from pipelines.runtime.dvc import experiments
 from pipelines.support.errors import VSRError
-from pipelines.workspace import creation, studies, yaml_editor
+from pipelines.workspace import creation, yaml_editor
 from tests.support.front_door import film
 from tests.support.project import ROOT, Project, recall_analyses
 
@@ -129,6 +130,7 @@ def test_a_value_that_an_unpatched_dvc_loses_is_refused(tmp_path):
 def test_a_temporary_experiment_reads_footage_that_git_does_not_track(source, tmp_path):
     project = workspace(tmp_path / "mine", corpora=footage(source))
     video = film(project.root / source / "a.mp4", count=2)
+    (project.root / "networks/_new.py").write_text("NEW = 1\n")
     project.run("dvc", "exp", "run", "--temp", "--name", "trial", "ingest@mine")
     (reference,) = re.findall(r"refs/\S+/trial", project.run("git", "show-ref"))
     assert (
@@ -136,7 +138,8 @@ def test_a_temporary_experiment_reads_footage_that_git_does_not_track(source, tm
         in yaml.safe_load(project.run("git", "show", f"{reference}:dvc.lock"))["stages"]
     )
     assert "clips" not in project.run("git", "ls-tree", "--name-only", reference)
-    assert video.is_file()
+    assert project.run("git", "show", f"{reference}:networks/_new.py") == "NEW = 1\n"
+    assert video.is_file() and (project.root / "networks/_new.py").is_file()
 
 
 def copy_of(root, place):
@@ -179,7 +182,7 @@ def test_all_relative_paths_lead_to_the_same_files_from_a_copy(place, tmp_path):
         "../../far/m.pth",
         "../w.pth",
     ]
-    files += ["../repo/run.py", "../made/mine/a.mp4"]
+    files += ["networks/fork/arch.py", "../repo/run.py", "../made/mine/a.mp4"]
     for file in files:
         (root / file).parent.mkdir(parents=True, exist_ok=True)
         (root / file).write_text(file)
@@ -211,39 +214,44 @@ def test_a_path_that_cannot_be_linked_is_refused_with_the_absolute_one(source, t
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_the_sweep_of_the_docs_shows_in_dvc_and_mlflow(tmp_path):
-    entries = yaml.safe_load(block("docs/workspaces.md", "holidays:"))
+def test_the_sweep_of_the_docs_chooses_on_validation_clips(tmp_path, monkeypatch):
+    entries = yaml.safe_load(block("docs/sweeps.md", "holidays:"))
     entries["tests"]["degradations"] = entries["degradations"] = ["bi_x4"]
-    suite = studies.shipped()["starter"].tree["suites"]["starter"] | {
-        "methods": ["basicvsr_holidays"],
-        "corpora": ["holidays"],
-    }
-    project = workspace(tmp_path / "mine", **entries | {"suites": {"mine": suite}})
-    for name in ("town", "beach"):
+    project = workspace(tmp_path / "mine", **entries)
+    for name in ("town", "lake", "beach"):
         film(tmp_path / "holidays" / f"{name}.mp4", count=5, size="128x128")
     text = (project.root / METHODS).read_text()
     short = yaml_editor.values_of(text)
     short["basicvsr"]["small"]["training"]["iterations"] = 4
     (project.root / METHODS).write_text(yaml_editor.with_values(text, short))
 
-    for command in commands("docs/workspaces.md", "--queue"):
-        project.run(*command)
-    rates = {"rate-1": "0.0003", "rate-2": "0.001", "rate-3": "0.01"}
-    rows = [
-        row
-        for row in csv.DictReader(project.run("dvc", "exp", "show", "--csv").splitlines())
-        if row["Experiment"] in rates
-    ]
-    assert {row["Experiment"]: cell(row, "basicvsr.small.training.rate") for row in rows} == rates
-    assert len({float(cell(row, "psnr")) for row in rows}) == 3
-    with closing(sqlite3.connect(project.root / "mlflow.db")) as database:
-        query = "SELECT tags.value, params.value FROM tags JOIN params USING (run_uuid) WHERE tags.key = ? AND params.key = ?"
-        assert dict(database.execute(query, ("dvc.experiment", "training.rate"))) == rates
-        assert not database.execute("SELECT * FROM registered_model_aliases").fetchall()
-    assert (
-        params.load(project.root / "params.yaml").methods["basicvsr"]["small"].training.rate == 1e-3
-    )
-    assert "train@" not in project.run("dvc", "status")
+    queued, ran, _ = (project.run(*words) for words in commands("docs/sweeps.md", "--queue"))
+    assert "warning" not in queued and "restore@" not in ran
+    rates = {"rate-1": "0.0003", "rate-2": "0.001", "rate-3": "0.003"}
+    table = csv.DictReader(project.run("dvc", "exp", "show", "--csv").splitlines())
+    rows = {row["Experiment"]: row for row in table if row["Experiment"] in rates}
+    assert {name: cell(row, "basicvsr.small.training.rate") for name, row in rows.items()} == rates
+    first_metric = table.fieldnames[table.fieldnames.index("Executor") + 1]
+    assert first_metric == "basicvsr_holidays.validation_psnr"
+    scores = {name: float(row[first_metric]) for name, row in rows.items()}
+    assert len(set(scores.values())) == 3
+
+    monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{project.root / 'mlflow.db'}")
+    monkeypatch.chdir(project.root)
+    client = MlflowClient()
+    assert "sweep-rate" in tracking.view_addresses()
+    assert not tracking.find_runs("vsr/evaluations")
+    logged = {}
+    for run, tags in tracking.find_runs("vsr/methods", "tags.`vsr.sweep.rate` LIKE '%'").items():
+        data, name = client.get_run(run.id).data, tags["vsr.sweep.rate"]
+        assert data.params["basicvsr.small.training.rate"] == rates[name]
+        logged[name] = client.get_metric_history(run.id, "validation/psnr")[-1].value
+    assert logged == pytest.approx(scores)
+
+    _, tested = (project.run(*words) for words in commands("docs/sweeps.md", "apply"))
+    assert "train@" not in tested and "score@" in tested
+    record = json.loads((project.root / "data/trained/basicvsr_holidays/model.json").read_text())
+    assert record["validation_psnr"] == pytest.approx(scores["rate-2"])
 
 
 def cell(row, ending):

@@ -1,0 +1,58 @@
+"""Shows the points of a sweep as one comparison: a saved view of their trainings' runs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from pipelines.params import Params
+from pipelines.runtime import branches, tracking
+from pipelines.runtime.sweeps.points import Point
+from pipelines.runtime.tracking import stage_runs, views
+from pipelines.runtime.tracking.encoding import valid_key
+from pipelines.training import saved_network
+
+_TAG = "vsr.sweep."
+"""Before a sweep's name, the tag of its runs. The value is the name of the run's point."""
+
+
+def log(point: Point, root: Path, loaded: Params) -> None:
+    """Add the finished trainings of a point to the view of its sweep.
+
+    This follows the stages and is not part of them, because DVC skips a training that it has cached.
+
+    Args:
+        root: the folder in which the point ran.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
+    sweep = branches.label(point.sweep)
+    folders = [root / "data" / "trained" / name for name in point.experiments(loaded)]
+    records = [saved_network.read(folder) for folder in folders if folder.is_dir()]
+    if not records:
+        return
+    tracking.preflight()
+    for record in records:
+        run = _run_of(record, loaded)
+        run.add_params(point.values)
+        run.tag({_TAG + sweep: point.name})
+    views.save_comparison(
+        stage_runs.METHODS,
+        f"sweep-{sweep}",
+        tag=_TAG + sweep,
+        params=[valid_key(key) for key in point.values],
+        metric=stage_runs.KEPT_PSNR,
+        curve="validation/psnr",
+    )
+
+
+def _run_of(record: saved_network.Record, loaded: Params) -> tracking.Run:
+    """The run of a finished training, with its validation score. A store that lacks it gets one."""
+    where = f"tags.`{tracking.RUN_KEY}` = '{record['run_key']}'"
+    run = next(iter(tracking.find_runs(stage_runs.METHODS, where)), None)
+    if run is None:
+        run = stage_runs.training(record, {}, loaded)
+        run.finish("FINISHED")
+    if "validation_psnr" in record:
+        run.update({stage_runs.KEPT_PSNR: record["validation_psnr"]})
+    return run

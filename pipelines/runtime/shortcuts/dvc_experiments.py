@@ -2,7 +2,7 @@
 
 DVC has no plug-in interface for this. `vsr_dvc.pth` has `install` called when Python starts for `dvc
 exp` in a workspace. The patches only call `pipelines.runtime.sweeps` at the right moments: when an
-experiment is queued, when it starts and ends, and when the table is read.
+experiment is queued, when it starts and ends, and when it is shown or applied.
 
 DVC applies `--set-param` to mappings loaded by ruamel.yaml, in which an alias is the same object as
 its anchor. It then writes all other values back too, so the new value is either lost or reaches
@@ -19,7 +19,7 @@ import logging
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partialmethod
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +48,7 @@ def install() -> None:
     _patch_queueing()
     _patch_running()
     _patch_table()
+    _patch_applying()
 
 
 def _patch_queueing() -> None:
@@ -155,6 +156,16 @@ def _patch_table() -> None:
         return scores.with_validation(repo, gather(repo, **options))
 
     serialize._gather_metrics = gather_metrics
+
+
+def _patch_applying() -> None:
+    """Let `dvc exp apply` succeed for a point that stopped after training.
+
+    DVC would fail on the outputs of the later stages, if the workspace has never made them.
+    """
+    from dvc.repo.experiments import Experiments
+
+    Experiments.apply = partialmethod(Experiments.apply, allow_missing=True)
 
 
 @cache

@@ -34,7 +34,7 @@ def check(loaded: Params, name: str) -> None:
         with torch.device("meta"):  # without memory for parameters
             network = networks.restorer(networks.create(experiment.method, **profile.arguments))
         if training is not None:
-            _check_splits(loaded, experiment.corpus, training)
+            _check_splits(loaded, experiment.corpus)
             check_discriminator(network, training)
             objective.backbones(training.losses)
             recipes.check(training.degradation or [])
@@ -68,17 +68,11 @@ def _with_layers(loaded: Params, name: str) -> Network:
     return networks.load(weights.checkpoint(start.weights, start.sha256), network.name)
 
 
-def _check_splits(loaded: Params, corpus: str, training: Training) -> None:
-    available = splits(loaded.corpora[corpus])
-    if "train" not in available:
+def _check_splits(loaded: Params, corpus: str) -> None:
+    if "train" not in splits(loaded.corpora[corpus]):
         raise VSRError(
             f"the corpus {corpus} has no clips to train on: set its `split` to train, or choose "
             "another corpus."
-        )
-    if available == {"train"} and not training.selects:  # such a recipe holds out training clips
-        raise VSRError(
-            f"the corpus {corpus} has no clip to validate on: hold one out, as in "
-            "`splits: {NAME: validation}` or `hold_out: {validation: 1}`."
         )
 
 

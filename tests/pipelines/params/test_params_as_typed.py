@@ -92,7 +92,7 @@ def test_splits_are_checked_before_any_stage(load):
     )
     with pytest.raises(
         VSRError,
-        match=r"no clip to validate on: hold one out.*\n.*no clips in the split 'test': set `split` to train",
+        match=r"no clips in the split 'test': set `split` to train",
     ):
         readiness.check(loaded, readiness.all_stages(loaded))
 

@@ -212,6 +212,12 @@ def bicubic_psnr(hr: Store, lr: Store, clip: str) -> float:
     return float(np.mean(found))
 
 
+def test_training_clips_stand_in_if_there_is_no_other_split(tmp_path: Path) -> None:
+    _, lr = in_splits(tmp_path, dict.fromkeys("abc", "train"))
+    assert [clip.name for clip in validation.clips(lr)] == ["a", "b"]
+    assert validation.split_of(validation.clips(lr), schedule=None) == "train"
+
+
 @pytest.mark.parametrize(("split", "seen"), [("test", 8), ("validation", 11)])
 def test_without_a_validation_split_the_first_test_clips_are_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, split: str, seen: int

@@ -244,7 +244,7 @@ def _own(name: str) -> Protocol | None:
         phrases.append("all frames")
     if definition.mirrored:
         phrases.append("restored forwards and then backwards")
-    return Protocol(name, **definition.model_dump(), source=", ".join(phrases))
+    return Protocol(name, **definition.model_dump(exclude_none=True), source=", ".join(phrases))
 
 
 def with_parts(protocols: Sequence[Protocol], time_scale: int) -> list[Protocol]:

@@ -48,8 +48,8 @@ class OwnProtocol(Strict):
     """Pixels to ignore along every side of a restored frame, like BasicSR's `crop_border`."""
     skip: Annotated[NonNegativeInt, Field(strict=True)] = 0
     """Frames to ignore at each end of a clip."""
-    frames: Literal["all", "centre"] = "all"
-    """With `centre`, only the middle frame of each clip is scored."""
+    frames: Literal["all", "centre"] | None = None
+    """With `centre`, only the middle frame of each clip is scored; by default `all` are."""
     mirrored: bool = False
     """Whether it scores clips restored forwards and then backwards; as in the test's `passes`."""
 
@@ -67,8 +67,8 @@ class OwnProtocol(Strict):
             words.append(f"border{self.border}")
         if self.skip:
             words.append(f"skip{self.skip}")
-        if self.frames != "all":
-            words.append(self.frames)
+        if self.frames == "centre":
+            words.append("centre")
         if self.mirrored:
             words.append("mirrored")
         return "_".join(words)
@@ -83,7 +83,7 @@ class OwnProtocol(Strict):
             "channel": match["channel"],
             "border": int(match["border"] or 0),
             "skip": int(match["skip"] or 0),
-            "frames": match["frames"] or "all",
+            "frames": match["frames"],
             "mirrored": bool(match["mirrored"]),
         }
         try:

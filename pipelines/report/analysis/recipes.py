@@ -111,8 +111,8 @@ def _own_parts(value: object, role: str) -> Iterator[tuple[str, OwnCode]]:
     `role` is that of the value itself. The keys inside it, such as `optimiser`, replace it.
     """
     if isinstance(value, OwnCode):
-        yield role, value
-    elif isinstance(value, list | tuple):
+        yield role, value  # a discriminator may have an optimiser of the user's, too
+    if isinstance(value, list | tuple):
         for item in value:
             yield from _own_parts(item, role)
     elif isinstance(value, BaseModel):

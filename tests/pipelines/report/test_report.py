@@ -545,6 +545,10 @@ def test_a_long_degradation_is_a_list_and_own_code_is_named(tmp_path: Path) -> N
     tree["priors"]["dino"] = {"backend": "own", "code": "dino.py:Dino", "takes": "frame"}
     training = {"inherits": "basicvsr.small", "iterations": 1, "batch": 1, "periods": None}
     training["degradation"] = tree["recipes"]["ringing_x4"]
+    training["optimiser"] = {"code": "torch.optim.SGD", "options": {"momentum": 0.9}}
+    training["schedule"] = {"code": "steps.py:Steps", "options": {"milestones": [2, 4]}}
+    training["losses"] = [{"kind": "own", "code": "edge.py:edge", "takes": "frame", "weight": 1}]
+    training["augment"] = [{"code": "cut.py:cut"}]
     tree["methods"]["mine"] = {"quick": {"training": training}}
     tree["experiments"] = {
         "mine": {"method": "mine", "profile": "quick", "corpus": "parallax", "start": "scratch"}
@@ -556,6 +560,12 @@ def test_a_long_degradation_is_a_list_and_own_code_is_named(tmp_path: Path) -> N
     assert outlines["ringing_x4"][0].text == "ring.py:ring (strength 1 to 3), downscaling by 4"
     (row,) = facts.trained(chosen)
     assert row.recipe.startswith("1 step of 1 crop of")
-    assert row.recipe.endswith("; degradation step ring.py:ring (strength 1 to 3)")
+    assert set(row.recipe.split("; ")[1:]) == {
+        "augmentation cut.py:cut",
+        "degradation step ring.py:ring (strength 1 to 3)",
+        "loss edge.py:edge",
+        "optimiser torch.optim.SGD (momentum 0.9)",
+        "schedule steps.py:Steps (milestones 2 4)",
+    }
     own = facts.priors(chosen)[-1]
     assert (own.kind, own.model, own.experiments) == ("prior dino", "dino.py:Dino", ("mine",))

@@ -178,7 +178,7 @@ def _names() -> dict[str, set[str]]:
         for key in ("experiments", "baselines", "externals", "claims")
         for name in tree.get(key) or ()
     }
-    networks = {*models.names(), "nearest", "tiny", "swinir"}
+    networks = {*models.names(), "nearest", "tiny", "swinir", "recurrent"}
     weights = {*REGISTRY, *network_weights()}
     return {
         "study": {study.name for study in shipped},

@@ -30,12 +30,13 @@ class Augmentation(OwnCode):
     clamped to [0, 1] and rounded to 8 bits.
     """
 
-    takes: Literal["pair", "frame", "clip"] = "pair"
-    """A `pair` is called as `code(lr, hr)` with two clips (T, 3, H, W), and returns both. A `frame`
-    (1, 3, H, W) or a `clip` (1, T, 3, H, W) is passed alone, as to the transforms of kornia and
-    torchvision. LR and HR then get the same random draws."""
-    when: Literal["before", "after"] = "after"
-    """`before` changes the HR frames before the recipe's `degradation` makes LR frames of them."""
+    takes: Literal["pair", "frame", "clip"] | None = optional()
+    """A `pair`, the default, is called as `code(lr, hr)` with two clips (T, 3, H, W), and returns
+    both. A `frame` (1, 3, H, W) or a `clip` (1, T, 3, H, W) is passed alone, as to the transforms
+    of kornia and torchvision. LR and HR then get the same random draws."""
+    when: Literal["before", "after"] | None = optional()
+    """`before` changes the HR frames before the recipe's `degradation` makes LR frames of them. The
+    default is `after`."""
     changes: Parts | None = optional()
     """The parts of a sample that it changes; by default `lr` and `hr`. It is required if the network
     has priors. List `priors` if it moves pixels: a `pair` then also gets the priors as keywords, and
@@ -47,14 +48,19 @@ class Augmentation(OwnCode):
     def _check_combination(self) -> Self:
         if self.per_frame and self.takes != "frame":
             raise ValueError("`per_frame` needs `takes: frame`")
-        if self.when == "before" and (self.takes == "pair" or self.changes):
+        if self.when == "before" and (self.takes_pair or self.changes):
             raise ValueError(
                 "before the degradation there are only HR frames: set `takes` to frame or clip, "
                 "and leave `changes` out"
             )
-        if not {"lr", "hr"} <= self.parts and (self.takes == "pair" or "priors" in self.parts):
+        if not {"lr", "hr"} <= self.parts and (self.takes_pair or "priors" in self.parts):
             raise ValueError("add `lr` and `hr` to `changes`")
         return self
+
+    @property
+    def takes_pair(self) -> bool:
+        """Whether it gets the LR and the HR clip in one call."""
+        return self.takes in (None, "pair")
 
     @property
     def parts(self) -> set[str]:

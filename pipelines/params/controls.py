@@ -141,8 +141,8 @@ def _describe_key(params: Params, key: str, one: Any, other: Any) -> list[str]:
     whole = [_describe_change(key, one, other)]
     own = _ANCESTORS.sub("", key)
     if own == "prior" and {one, other} & params.own_priors.keys():
-        priors = [params.priors.get(name) for name in (one, other)]
-        ours, theirs = (prior.model_dump(mode="json") if prior else {} for prior in priors)
+        ours = to_jsonable_python(params.priors.get(one, {}))
+        theirs = to_jsonable_python(params.priors.get(other, {}))
         return whole + _describe_inside(key, _flat(ours), _flat(theirs))
     if own == "degradation":
         recipes = [params.recipes.get(name, []) for name in (one, other)]
@@ -185,22 +185,23 @@ def _describe_inside(key: str, one: Settings, other: Settings) -> list[str]:
 
 
 def _describe_change(key: str, one: object, other: object) -> str:
-    ours, theirs = (
-        "unset" if value is None else json.dumps(value).replace('"', "") for value in (one, other)
-    )
-    return f"{key}: {ours}, instead of {theirs}"
+    return f"{key}: {_as_text(one)}, instead of {_as_text(other)}"
+
+
+def _as_text(value: object) -> str:
+    return "unset" if value is None else json.dumps(value).replace('"', "")
 
 
 def _other_seeds(params: Params, claim: Claim) -> Iterator[str]:
     """Describe the seeds that differ, of the trainings that both sides have."""
-    one, other = (
-        [_seeds(settings(params, name)) for name in by_seed(params, side)]
-        for side in (claim.with_, claim.without)
-    )
-    for key in filter(other[0].__contains__, one[0]):
-        ours, theirs = ([seeds[key] for seeds in side] for side in (one, other))
-        if ours != theirs:
-            yield _describe_change(key, ours, theirs)
+    one = [_seeds(settings(params, name)) for name in by_seed(params, claim.with_)]
+    other = [_seeds(settings(params, name)) for name in by_seed(params, claim.without)]
+    for key in one[0]:
+        if key in other[0]:
+            ours = [seeds[key] for seeds in one]
+            theirs = [seeds[key] for seeds in other]
+            if ours != theirs:
+                yield _describe_change(key, ours, theirs)
 
 
 def check(params: Params, name: str) -> None:

@@ -102,12 +102,12 @@ def _mappings(tree: object) -> dict[str, dict[str, Any]]:
 
 
 def _recipes(methods: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    return {
-        f"{method}.{name}": profile["training"]
-        for method, profiles in methods.items()
-        for name, profile in _mappings(profiles).items()
-        if "training" in _mappings(profile)
-    }
+    recipes = {}
+    for method, profiles in methods.items():
+        for name, profile in _mappings(profiles).items():
+            if "training" in _mappings(profile):
+                recipes[f"{method}.{name}"] = profile["training"]
+    return recipes
 
 
 def _share_network(method: str, profiles: Any) -> None:
@@ -115,7 +115,8 @@ def _share_network(method: str, profiles: Any) -> None:
     named = [
         each["network"] for each in _mappings(profiles).values() if "network" in _mappings(each)
     ]
-    if len(classes := {str(network["class"]) for network in named if "class" in network}) > 1:
+    classes = {str(network["class"]) for network in named if "class" in network}
+    if len(classes) > 1:
         raise VSRError(
             f"recipes/methods.yaml: {method} has the classes {' and '.join(sorted(classes))}: "
             "make a method of each."

@@ -310,10 +310,11 @@ class OwnLoss(OutputLoss, OwnCode):
     """
 
     kind: Literal["own"]
-    takes: Literal["frame", "clip"] = "frame"
-    """`frame` passes all frames as one batch (N·T, 3, H, W), and `clip` passes (N, T, 3, H, W)."""
-    reference: bool = True
-    """Whether it gets the ground truth, as its second argument."""
+    takes: Literal["frame", "clip"] | None = optional()
+    """`frame`, the default, passes all frames as one batch (N·T, 3, H, W). `clip` passes
+    (N, T, 3, H, W)."""
+    reference: bool | None = optional()
+    """With `false`, it gets only the restored frames, and no ground truth."""
     better: Literal["higher", "lower"] | None = optional()
     """`higher` marks a similarity such as SSIM, whose loss is 1 minus its value."""
     output: NonNegativeInt | str | None = optional()
@@ -321,6 +322,11 @@ class OwnLoss(OutputLoss, OwnCode):
     reduction: Literal["mean", "sum"] | None = optional()
     """Whether it returns the mean or the sum over its batch. This keeps the loss the same on any
     number of workers. By default it is `mean`, unless the `options` have `reduction: sum`."""
+
+    @property
+    def takes_truth(self) -> bool:
+        """Whether it gets the ground truth, as its second argument."""
+        return self.reference is not False
 
     @property
     def is_summed(self) -> bool:

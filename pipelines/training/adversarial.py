@@ -82,7 +82,7 @@ class OwnDiscriminatorNetwork(Network):
 
     def __init__(self, entry: OwnDiscriminator, seed: int) -> None:
         super().__init__()
-        self._piece = Piece(entry, "the discriminator")
+        self._piece = Piece(entry, "the discriminator", seed=seed)
         self.network = self._piece.create()
         if not isinstance(self.network, nn.Module):
             raise OwnCodeError(f"{self._piece} is no `nn.Module`: name a network's class.")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -195,15 +195,19 @@ def _adaptation_note(profile: Profile) -> list[str]:
 def own_code_note(training: Training) -> list[str]:
     """Return a note for the record that names the user's code in a recipe, if it has any."""
     discriminator = training.adversarial.discriminator if training.adversarial else None
-    pieces: list[tuple[str, object]] = [
-        *(("degradation step", step) for step in entries_in(training.degradation)),
-        *(("augmentation", entry) for entry in training.augment or ()),
-        *(("loss", loss) for loss in training.losses),
-        ("discriminator", discriminator),
-        ("optimiser", training.optimiser),
-        ("schedule", training.schedule),
-    ]
-    named = [f"the {kind} {entry.code}" for kind, entry in pieces if isinstance(entry, OwnCode)]
+    parts: dict[str, Iterable[object]] = {
+        "degradation step": entries_in(training.degradation),
+        "augmentation": training.augment or (),
+        "loss": training.losses,
+        "discriminator": [discriminator],
+        "optimiser": [training.optimiser],
+        "schedule": [training.schedule],
+    }
+    named = []
+    for kind, entries in parts.items():
+        for entry in entries:
+            if isinstance(entry, OwnCode):
+                named.append(f"the {kind} {entry.code}")
     return [f"trained with {', '.join(named)}"] if named else []
 
 

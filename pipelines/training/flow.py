@@ -110,11 +110,10 @@ class FlowTask:
         firsts = np.linspace(0, view.frames - 2, min(_VALIDATION_PAIRS, view.frames - 1)).astype(
             int
         )
-        pairs = [
-            self._reduced_pair(view.name, int(first), forward)
-            for first in firsts
-            for forward in (True, False)
-        ]
+        pairs = []
+        for first in firsts:
+            for forward in True, False:
+                pairs.append(self._reduced_pair(view.name, int(first), forward))
         ref, supp, flow, visible = (
             torch.stack(parts).to(device) for parts in zip(*pairs, strict=True)
         )
@@ -125,7 +124,10 @@ class FlowTask:
 
     def summary(self, found: list[Metrics], step: int) -> tuple[Metrics, Images]:
         """Return the mean of each metric over the clips, and no images."""
-        return {name: float(np.mean([metrics[name] for metrics in found])) for name in found[0]}, {}
+        means = {}
+        for name in found[0]:
+            means[name] = float(np.mean([metrics[name] for metrics in found]))
+        return means, {}
 
     def _reduced_pair(self, clip: str, first: int, forward: bool) -> list[Tensor]:
         pair = flow_pair(self._hr, self._truth, clip, first, forward)

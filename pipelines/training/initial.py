@@ -58,7 +58,10 @@ def initialise_near_base(network: Network) -> None:
             "its attribute `last`: add that to its class, or set `initial` to default."
         )
     blocks = [block for block in network.modules() if isinstance(block, OwnInitialisation)]
-    skipped = {id(layer) for block in blocks if block.keeps_layers for layer in block.modules()}
+    skipped: set[int] = set()
+    for block in blocks:
+        if block.keeps_layers:
+            skipped.update(map(id, block.modules()))
     for layer in network.modules():
         if (
             isinstance(layer, nn.Conv2d | nn.Conv3d)
@@ -115,7 +118,9 @@ def initialise_unset(
     with torch.random.fork_rng(devices=[]):
         redrawn = networks.create(network.name, **network.options).state_dict()
     blocks = [block for block in network.modules() if foreign.is_ours(type(block))]
-    ours = {layer for block in blocks for layer in block.modules()}
+    ours: set[nn.Module] = set()
+    for block in blocks:
+        ours.update(block.modules())
     deliberate: dict[str, list[tuple[Tensor, Tensor]]] = {}
     for name, layer in network.named_modules():
         if not isinstance(layer, Layer):
@@ -131,10 +136,12 @@ def initialise_unset(
         if is_set or is_frozen or not all(p.requires_grad for p in layer.parameters()):
             deliberate[name] = [(value, value.clone()) for value in layer.parameters()]
     initialise_near_base(network)
-    spared = [name for name, pairs in deliberate.items() if not all(a.equal(b) for a, b in pairs)]
-    for name in spared:
-        for parameter, value in deliberate[name]:
-            parameter.copy_(value)
+    spared = []
+    for name, pairs in deliberate.items():
+        if not all(parameter.equal(value) for parameter, value in pairs):
+            spared.append(name)
+            for parameter, value in pairs:
+                parameter.copy_(value)
     return spared
 
 

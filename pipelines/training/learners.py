@@ -18,12 +18,23 @@ from pipelines.params.optimisation import OwnOptimiser
 from pipelines.support.errors import VSRError
 from pipelines.training import ranks
 from pipelines.training.optimisation.optimisers import Group as Group
-from pipelines.training.optimisation.optimisers import Optimisation
+from pipelines.training.optimisation.optimisers import Optimisation, parameters_in
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 
 
 def _total(terms: dict[str, Tensor]) -> Tensor:
     return torch.stack(list(terms.values())).sum() if len(terms) > 1 else next(iter(terms.values()))
+
+
+def _weighted_means(parts: list[tuple[float, dict[str, Tensor]]]) -> dict[str, Tensor]:
+    """Average each loss term over micro-batches, which are given as (weight, terms)."""
+    total_weight = sum(weight for weight, _ in parts)
+    _, last_terms = parts[-1]
+    means = {}
+    for name in last_terms:
+        shares = [terms[name] * (weight / total_weight) for weight, terms in parts]
+        means[name] = torch.stack(shares).sum()
+    return means
 
 
 def _real_parameters(network: nn.Module) -> list[Tensor]:
@@ -45,9 +56,11 @@ class Learner:
     def __init__(
         self, name: str, network: nn.Module, learning: Learning, groups: list[Group] | None = None
     ) -> None:
-        self.name, self.network, self.learning = name, network, learning
+        self.name = name
+        self.network = network
+        self.learning = learning
         self.groups = [Group(list(network.parameters()))] if groups is None else groups
-        self._parameters = [parameter for group in self.groups for parameter in group.parameters]
+        self._parameters = parameters_in(self.groups)
         self._deform_convs = [
             module for module in network.modules() if isinstance(module, GuidedDeformConv)
         ]
@@ -85,12 +98,8 @@ class Learner:
 
     def frozen_weights(self, iterations: int) -> dict[str, Tensor]:
         """The parameters that no step of a training of this length updates, by name."""
-        trained = {
-            id(each)
-            for group in self.groups
-            if group.frozen < iterations
-            for each in group.parameters
-        }
+        thawing = [group for group in self.groups if group.frozen < iterations]
+        trained = set(map(id, parameters_in(thawing)))
         return {
             name: value.detach()
             for name, value in self.network.state_dict(keep_vars=True).items()
@@ -142,12 +151,8 @@ class Learner:
         self.accumulate(terms, weight)
         if average:
             ranks.average_gradients(self.network)
-        parts, self._accumulated = self._accumulated, []
-        total_weight = sum(share for share, _ in parts)
-        terms = {
-            name: torch.stack([part[name] * (share / total_weight) for share, part in parts]).sum()
-            for name in terms
-        }
+        terms = _weighted_means(self._accumulated)
+        self._accumulated = []
         loss = _total(terms)
         rate = self._optimisation.set_rates(step)
         self._scaler.unscale_(self._optimiser)
@@ -170,11 +175,13 @@ class Learner:
         All ranks must call it at the same step. If the optimiser is sharded, only rank 0 gets its
         state.
         """
+        average = None if self._average is None else self._average.state_dict()
+        scaler = self._scaler.state_dict() if self._scaler.is_enabled() else None
         return {
             "network": self.network.state_dict(),
             "optimiser": self._optimisation.state(),
-            "average": None if self._average is None else self._average.state_dict(),
-            "scaler": self._scaler.state_dict() if self._scaler.is_enabled() else None,
+            "average": average,
+            "scaler": scaler,
         }
 
     def restore(self, state: dict[str, Any]) -> None:

@@ -327,11 +327,9 @@ class _Updates:
         A spectral norm refines its estimate in every pass, and each micro-batch must see the same
         estimate as the whole batch would.
         """
-        saved = [
-            (buffer, buffer.clone())
-            for learner in self._task.learners
-            for buffer in learner.network.buffers()
-        ]
+        saved = []
+        for learner in self._task.learners:
+            saved += [(buffer, buffer.clone()) for buffer in learner.network.buffers()]
         yield
         for buffer, value in saved:
             buffer.copy_(value)

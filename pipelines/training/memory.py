@@ -107,9 +107,9 @@ def _optimiser_and_average(learner: Learner) -> int:
     """Return the bytes of a learner's two Adam moments and of its moving average."""
     parameters = list(learner.network.parameters())
     averaged = [] if learner.learning.ema is None else [*parameters, *learner.network.buffers()]
-    return sum(2 * tensor.nbytes for tensor in parameters if tensor.grad is not None) + sum(
-        tensor.nbytes for tensor in averaged
-    )
+    trained = [tensor for tensor in parameters if tensor.grad is not None]
+    moments = 2 * sum(tensor.nbytes for tensor in trained)
+    return moments + sum(tensor.nbytes for tensor in averaged)
 
 
 def _keep_frozen_parts(network: Network) -> None:
@@ -236,7 +236,7 @@ class _Restoration(Restoration):
             else:
                 continue
             of = loss.of or objective.RESTORED
-            reference = getattr(loss, "reference", True)
+            reference = getattr(loss, "takes_truth", True)
             self._terms.append(objective.Term(f"term{place}", 1, of, compare, False, reference))
 
 

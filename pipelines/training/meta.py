@@ -53,10 +53,10 @@ class MetaTransfer(Restoration):
             place, _, name = key.partition(".")
             tasks.setdefault(place, {})[name] = value[None]
         task_terms = [self._task_loss(task) for task in tasks.values()]
-        return {
-            name: torch.stack([terms[name] for terms in task_terms]).mean()
-            for name in task_terms[0]
-        }
+        means = {}
+        for name in task_terms[0]:
+            means[name] = torch.stack([terms[name] for terms in task_terms]).mean()
+        return means
 
     def _task_loss(self, task: Batch) -> dict[str, Tensor]:
         """Return the loss terms of one task (1, ...), using weights adapted to its LR clip."""
@@ -77,10 +77,9 @@ class MetaTransfer(Restoration):
                 gradients = torch.autograd.grad(
                     loss, list(weights.values()), create_graph=meta.order == 2, allow_unused=True
                 )
-                weights = {
-                    name: weight if gradient is None else weight - meta.rate * gradient
-                    for (name, weight), gradient in zip(weights.items(), gradients, strict=True)
-                }
+                for name, gradient in zip(list(weights), gradients, strict=True):
+                    if gradient is not None:
+                        weights[name] = weights[name] - meta.rate * gradient
         return weights
 
 

@@ -147,7 +147,7 @@ def terms(chosen: Iterable[params.Loss], network: Network) -> list[Term]:
                 raise VSRError(f"`losses` has {name} twice: remove one of them.")
             name = f"{name}_{len(built) + 1}"  # the same code may have other options
         if isinstance(loss, OwnLoss):
-            summed, reference = loss.is_summed, loss.reference
+            summed, reference = loss.is_summed, loss.takes_truth
         else:
             summed, reference = getattr(loss, "reduction", "mean") == "sum", True
         of = loss.of or RESTORED

@@ -28,7 +28,7 @@ class OwnLossFunction:
 
     def __call__(self, restored: Tensor, truth: Tensor) -> Tensor:
         arguments = [self._in_its_axes(restored)]
-        if self.entry.reference:
+        if self.entry.takes_truth:
             arguments.append(self._in_its_axes(truth))
         # The loop seeds PyTorch in every step. Starting from that seed and from the code's first
         # state, a resumed training computes the same losses as an uninterrupted one.
@@ -45,9 +45,9 @@ class OwnLossFunction:
         return 1 - loss if self.entry.better == "higher" else loss
 
     def _in_its_axes(self, frames: Tensor) -> Tensor:
-        if self.entry.takes == "frame":
-            return frames.flatten(0, 1) if frames.dim() == 5 else frames
-        return frames[:, None] if frames.dim() == 4 else frames
+        if self.entry.takes == "clip":
+            return frames[:, None] if frames.dim() == 4 else frames
+        return frames.flatten(0, 1) if frames.dim() == 5 else frames
 
     def _chosen(self, result: object) -> list[object]:
         """Return the parts of a result that add up to the loss, as the key `output` chooses them."""

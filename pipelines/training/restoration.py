@@ -158,10 +158,9 @@ class Restoration:
         for scale, compared in found:
             by_scale.setdefault(scale, []).append(compared)
         means = {scale: validation.metrics(compared) for scale, compared in by_scale.items()}
-        metrics = {
-            name: float(np.mean([mean[name] for mean in means.values()]))
-            for name in ("psnr", "gain")
-        }
+        metrics = {}
+        for name in "psnr", "gain":
+            metrics[name] = float(np.mean([mean[name] for mean in means.values()]))
         if self.source.scale is None:
             metrics |= {f"psnr_x{scale:g}": mean["psnr"] for scale, mean in means.items()}
         return metrics, validation.images(by_scale[max(by_scale)], step)

@@ -185,9 +185,8 @@ def _current(stored: dict[str, Any], path: Path, frozen: dict[str, Tensor] | Non
     if "optimiser" not in stored:
         return stored
     # Version 1 had a single learner: SPyNet, or a network that restores.
-    name = (
-        "flow" if any(key.startswith("basic_module.") for key in stored["network"]) else "restorer"
-    )
+    is_spynet = any(key.startswith("basic_module.") for key in stored["network"])
+    name = "flow" if is_spynet else "restorer"
     learner = {key: stored[key] for key in ("network", "optimiser", "average")}
     return {"step": stored["step"], "frozen": {}, "learners": {name: {**learner, "scaler": None}}}
 

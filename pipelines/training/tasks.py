@@ -115,7 +115,8 @@ def _initialise(
         begin_with(created, start)
         if saved_network.origins(start):
             notes = []  # the note of `begin_with` says where the weights come from
-    if lacking := [name for name, part in created.frozen.items() if part.source is None]:
+    lacking = [name for name, part in created.frozen.items() if part.source is None]
+    if lacking:
         raise VSRError(
             f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with "
             "such parts."

@@ -122,7 +122,7 @@ def _try_augmentation(augmentation: OwnAugmentation, sample: Batch, has_priors: 
     frames = sample["hr"][:1]
     unchanged = {"lr", "hr", *(["priors"] if has_priors else [])} - entry.parts
     for seed in range(1, _AUGMENTED_SAMPLES):
-        if entry.takes == "pair":
+        if entry.takes_pair:
             augmentation.apply(sample, [seed])
             continue
         if entry.takes == "clip":
@@ -155,7 +155,7 @@ def _try_loss(entry: OwnLoss, hr: Tensor) -> None:
     if entry.of is not None:
         loss.piece.to(hr.device).reset()  # only the network knows the shape of that output
         return
-    truth = hr[None, :2] if entry.takes == "frame" else hr[None]
+    truth = hr[None] if entry.takes == "clip" else hr[None, :2]
     noise = torch.rand(truth.shape, generator=torch.Generator().manual_seed(1)).to(truth)
     restored = truth.lerp(noise, 0.3).requires_grad_()
     value = loss(restored, truth)
@@ -163,7 +163,7 @@ def _try_loss(entry: OwnLoss, hr: Tensor) -> None:
         value.backward()
     if not math.isfinite(value.item()):
         raise loss.piece.wrong_result(f"{value.item()} for frames of shape {tuple(truth.shape)}")
-    if entry.reference and entry.better is None:
+    if entry.takes_truth and entry.better is None:
         closer = loss(truth.lerp(noise, 0.01).requires_grad_(), truth)
         if closer > value:
             raise OwnCodeError(

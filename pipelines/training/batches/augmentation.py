@@ -58,7 +58,7 @@ class Augmentations:
     def after(self, sample: Batch, seed: Seed) -> Batch:
         """Augment a sample of clips (T, C, H, W), in the compact types of `prefetch.send`."""
         for place, augmentation in enumerate(self._all):
-            if augmentation.entry.when == "after":
+            if augmentation.entry.when != "before":
                 sample = augmentation.apply(sample, [*seed, place])
         return sample
 
@@ -80,7 +80,7 @@ class OwnAugmentation:
             )
         if "priors" not in self.entry.parts:
             priors = {}
-        if self.entry.takes == "pair":
+        if self.entry.takes_pair:
             changed = self._apply_to_pair(sample, priors, seed)
         else:
             changed = self._apply_to_each_part(sample, priors, seed)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import TypeVar
 
 from pipelines.clips import fit
@@ -57,15 +57,12 @@ def clip_set(
     """
     clips = store.split(split)
     shots = {clip.name: _shots(clip, (cuts or {}).get(clip.name, ()), frames) for clip in clips}
-    too_brief = f"has no shot of `clip_length` {frames} frames"
-    faults = {
-        clip.name: fault
-        for clip in clips
-        if (
-            fault := _fault(clip, side, frames, setting or f"`crop` {side}")
-            or (None if shots[clip.name] else too_brief)
-        )
-    }
+    faults = {}
+    for clip in clips:
+        if fault := _fault(clip, side, frames, setting or f"`crop` {side}"):
+            faults[clip.name] = fault
+        elif not shots[clip.name]:
+            faults[clip.name] = f"has no shot of `clip_length` {frames} frames"
     clips = [clip for clip in clips if clip.name not in faults]
     if not clips:
         raise VSRError(
@@ -74,7 +71,7 @@ def clip_set(
         )
     notes = [Note(f"left out of the training: {listed(faults)}", "warning")] if faults else []
     if not hold_out or any(clip.attributes.split == "validation" for clip in store.clips.values()):
-        return ClipSet(clips, [], notes, [shot for clip in clips for shot in shots[clip.name]])
+        return ClipSet(clips, [], notes, _shots_of(clips, shots))
     if len(clips) == 1:
         raise VSRError(
             f"`keep: best` and `patience` choose by held-out clips, and {store.path} has one "
@@ -85,9 +82,11 @@ def clip_set(
     held_out = {clip.name: clip for clip in evenly_spaced(clips, count)}
     notes.append(Note(f"held out for validation: {', '.join(held_out)}"))
     clips = [clip for clip in clips if clip.name not in held_out]
-    return ClipSet(
-        clips, list(held_out.values()), notes, [shot for clip in clips for shot in shots[clip.name]]
-    )
+    return ClipSet(clips, list(held_out.values()), notes, _shots_of(clips, shots))
+
+
+def _shots_of(clips: list[Clip], shots: Mapping[str, list[T]]) -> list[T]:
+    return list(chain.from_iterable(shots[clip.name] for clip in clips))
 
 
 def _shots(clip: Clip, cuts: Sequence[int], frames: int) -> list[tuple[Clip, range]]:

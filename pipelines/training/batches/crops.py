@@ -427,7 +427,10 @@ def _compact_prior(planes: np.ndarray) -> Tensor:
 def stack(samples: Iterable[Batch]) -> Batch:
     """Stack samples with equal names and shapes into a batch."""
     batch = list(samples)
-    return {name: torch.stack([sample[name] for sample in batch]) for name in batch[0]}
+    stacked = {}
+    for name in batch[0]:
+        stacked[name] = torch.stack([sample[name] for sample in batch])
+    return stacked
 
 
 def flow_clips(hr: Store, truth: Store, split: str) -> list[Clip]:

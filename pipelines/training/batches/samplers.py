@@ -235,11 +235,11 @@ class Degraded:
         self.notes = self._crops.clip_set.notes
         clips = self._crops.clip_set.held_out or validation.clips(hr)
         scales = _integer_scales(self._range) if self._range else [low]
-        self.views = [
-            View(clip, scale, scale == scales[-1] and index < validation.SHOWN)
-            for scale in scales
-            for index, clip in enumerate(clips)
-        ]
+        self.views: list[View] = []
+        for scale in scales:
+            for index, clip in enumerate(clips):
+                shown = scale == scales[-1] and index < validation.SHOWN
+                self.views.append(View(clip, scale, shown))
         self._augmentations = Augmentations(training.augment or ())
         self._augmentations.load()
         has_own_code = training.augment or any(entries_in(self._steps))
@@ -403,12 +403,13 @@ def _levels(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
 
 def mirrored(batch: Batch) -> Batch:
     """Append the time-reversed copy to every clip and prior: (N, T, ...) becomes (N, 2T, ...)."""
-    return {
-        name: mirror_in_time(name, clips)
-        if name in KINDS
-        else torch.cat([clips, clips.flip(1)], dim=1)
-        for name, clips in batch.items()
-    }
+    doubled = {}
+    for name, clips in batch.items():
+        if name in KINDS:
+            doubled[name] = mirror_in_time(name, clips)
+        else:
+            doubled[name] = torch.cat([clips, clips.flip(1)], dim=1)
+    return doubled
 
 
 class MetaTasks(Degraded):
@@ -490,12 +491,12 @@ def source(
 
 def _with_scale(steps: Recipe, scale: float) -> Recipe:
     """Return a copy of the degradation with `scale` in place of its range of scales."""
-    return [
-        step.model_copy(update={"scale": scale})
-        if isinstance(step, Bicubic) and isinstance(step.scale, Range)
-        else step
-        for step in steps
-    ]
+    fixed = []
+    for step in steps:
+        if isinstance(step, Bicubic) and isinstance(step.scale, Range):
+            step = step.model_copy(update={"scale": scale})
+        fixed.append(step)
+    return fixed
 
 
 def _scale(steps: Recipe) -> float:

@@ -26,11 +26,10 @@ def cuts_to_avoid(
     if training.clip_length == 1 or training.within_shots is False or not is_own:
         return {}, []
     store = Store(stores / corpus)
-    found = {
-        clip.name: starts
-        for clip in store.split("train")
-        if (starts := cuts(map(thinned, store.frames(clip.name))))
-    }
+    found = {}
+    for clip in store.split("train"):
+        if starts := cuts(map(thinned, store.frames(clip.name))):
+            found[clip.name] = starts
     if not found:
         return {}, []
     counts = listed({name: f"has {len(starts)}" for name, starts in found.items()})

@@ -7,6 +7,7 @@ result in silence, whereas these trials take milliseconds.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from itertools import chain
 from typing import Any
 
 import torch
@@ -121,12 +122,10 @@ class Capabilities:
         self, groups: list[list[nn.Parameter]], optimisers: Sequence[Any], steps: Iterable[int]
     ) -> None:
         for step in steps:
-            for group in groups:
-                for parameter in group:
-                    parameter.grad = None
+            for parameter in chain.from_iterable(groups):
+                parameter.grad = None
             with torch.enable_grad():
-                weights = torch.cat([each.flatten() for group in groups for each in group])
-                torch.sin(weights * (step + 1)).sum().backward()
+                torch.sin(_joined(groups) * (step + 1)).sum().backward()
             for optimiser in optimisers:
                 take_step(self._piece, optimiser.step, step)
 
@@ -166,4 +165,4 @@ def saved_state(piece: Piece, optimiser: Any) -> dict[str, Any]:
 
 
 def _joined(groups: list[list[nn.Parameter]]) -> Tensor:
-    return torch.cat([each.detach().flatten() for group in groups for each in group])
+    return torch.cat([each.flatten() for each in chain.from_iterable(groups)])

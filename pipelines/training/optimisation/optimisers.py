@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import chain
 from typing import Any
 
 import torch
@@ -32,6 +33,11 @@ class Group:
     frozen: int = 0
 
 
+def parameters_in(groups: Iterable[Group]) -> list[nn.Parameter]:
+    """Return the parameters of all groups, in their order."""
+    return list(chain.from_iterable(group.parameters for group in groups))
+
+
 class Optimisation:
     """The optimiser of one network, with its learning-rate schedule.
 
@@ -50,7 +56,7 @@ class Optimisation:
         self.optimiser: Any = None
         self._learning = learning
         self._groups = groups
-        self._parameters = [parameter for group in groups for parameter in group.parameters]
+        self._parameters = parameters_in(groups)
 
     def begin(self, schedule: Schedule, sharded: bool) -> None:
         """Create the optimiser. The parameters must be on their device, in their final layout.
@@ -63,12 +69,7 @@ class Optimisation:
         self._schedule = schedule
         self._sharded = sharded
         self.optimiser = self._create()
-        # A user's function may divide the groups further, e.g. to spare biases the weight decay.
-        factor_of = {id(each): group.factor for group in self._groups for each in group.parameters}
-        self._factors = [
-            factor_of[id(group["params"][0])] if group["params"] else 1.0
-            for group in self.optimiser.param_groups
-        ]
+        self._factors = [self._factor_of(group["params"]) for group in self.optimiser.param_groups]
         self._scheduler = None
         if isinstance(self._learning.schedule, OwnSchedule):
             self._scheduler = Scheduler(
@@ -113,6 +114,16 @@ class Optimisation:
             for parameter, parameter_state in self.optimiser.optim.state.items():
                 parameter_state["step"] = parameter_state["step"].to(parameter.device)
             self.optimiser.state.clear()
+
+    def _factor_of(self, parameters: list[Tensor]) -> float:
+        """Return the factor on the learning rate for one of the optimiser's groups.
+
+        A user's function may have divided our groups further, e.g. to spare biases the weight decay.
+        """
+        for group in self._groups:
+            if parameters and any(each is parameters[0] for each in group.parameters):
+                return group.factor
+        return 1.0
 
     def _create(self) -> Any:
         settings = self._learning.optimiser

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping
 from enum import IntEnum, StrEnum
+from itertools import chain
 from typing import Any
 
 import numpy as np
@@ -81,7 +82,7 @@ def load(optimiser: Any, saved: Mapping[str, Any]) -> None:
     """Load what `save` returned."""
     state = revived(dict(saved))
     vars(optimiser).update(state.pop(ATTRIBUTES))
-    parameters = [each for group in optimiser.param_groups for each in group["params"]]
+    parameters = list(chain.from_iterable(group["params"] for group in optimiser.param_groups))
     if not has_standard_form(state):
         optimiser.load_state_dict(state)
         return

@@ -82,22 +82,20 @@ class LongClip:
         inputs = {name: self.excerpt[name][None] for name in ("lr", *network.priors)}
         taken = kinds.of_network(network).values()
         turns = all(len(kind.to_next) == len(kind.to_previous) for kind in taken)
-        inputs = {
-            name: clip.repeat(1, cycles if turns else 2 * cycles, 1, 1, 1)
-            for name, clip in (mirrored(inputs) if turns else inputs).items()
-        }
+        if turns:
+            inputs = mirrored(inputs)
+        repeats = cycles if turns else 2 * cycles
+        inputs = {name: clip.repeat(1, repeats, 1, 1, 1) for name, clip in inputs.items()}
         size = {"size": tuple(hr.shape[-2:])} if network.any_scale else {}
         restored = network.eval()(inputs.pop("lr"), **inputs, **size)[0]
         truth = [to_frame(frame) for frame in hr]
-        return min(
-            luma_psnr(
-                [to_frame(frame) for frame in part[: len(truth)]],
-                truth[::-1] if turns and index % 2 else truth,
-            )
-            for index, part in enumerate(
-                restored.split(len(self.excerpt["lr"]) * network.time_scale)
-            )
-        )
+        psnrs = []
+        repetitions = restored.split(len(self.excerpt["lr"]) * network.time_scale)
+        for index, repetition in enumerate(repetitions):
+            frames = [to_frame(frame) for frame in repetition[: len(truth)]]
+            is_backwards = turns and index % 2
+            psnrs.append(luma_psnr(frames, truth[::-1] if is_backwards else truth))
+        return min(psnrs)
 
 
 def describe(loss: float) -> list[Note]:

@@ -187,6 +187,12 @@ def test_the_order_and_the_relativistic_losses_of_a_discriminator():
     torch.testing.assert_close(adversary.generator_loss(restored, real), 0.1 * expected)
 
 
+def test_a_discriminator_starts_from_the_seed_of_its_training():
+    loss = training(losses=[adversarial()]).adversarial
+    first, again, other = (Adversary(loss, seed).discriminator.network for seed in (1, 1, 2))
+    assert first.layer.bias.equal(again.layer.bias) and not first.layer.bias.equal(other.layer.bias)
+
+
 @pytest.mark.long
 def test_losses_of_libraries(hr, lr):
     from focal_frequency_loss import FocalFrequencyLoss

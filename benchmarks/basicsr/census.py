@@ -28,7 +28,9 @@ def outcome(file: Path, workspace: Path) -> tuple[str, str]:
         differences = translate(file, workspace).account.differences()
     except VSRError as error:
         return "refused", str(error).removeprefix(f"{file}: ")
-    return "differs" if differences else "exact", ", ".join(line.key for line in differences)
+    if not differences:
+        return "exact", ""
+    return "differs", ", ".join(line.key for line in differences)
 
 
 def main(folder: Path) -> Counter[str]:

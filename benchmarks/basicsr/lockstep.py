@@ -38,6 +38,9 @@ from pipelines.tools.basicsr.translation import translate
 STEPS = 12
 LIMITS = {"rates": 1e-9, "losses": 1e-5}
 """The largest relative differences that count as agreement."""
+LOOSER = {"esrgan": {"losses": 2e-3}}
+"""BasicSR's ESRGAN ended 2e-5 and 2e-3 from itself, in two runs whose initial weights were changed
+by 1e-7 of their values."""
 
 _GAN = {
     "network_d.num_feat": 4,
@@ -144,7 +147,7 @@ def shrunk(file: Path, changes: dict[str, Any]) -> dict[str, Any]:
 
 def rates_of(network: nn.Module, optimiser: torch.optim.Optimizer) -> list[float]:
     """The learning rate of each of a network's parameters, in their order."""
-    by_identity = {}
+    by_identity: dict[int, float] = {}
     for group in optimiser.param_groups:
         by_identity |= dict.fromkeys(map(id, group["params"]), group["lr"])
     return [by_identity[id(parameter)] for parameter in network.parameters()]
@@ -256,7 +259,8 @@ def main(folder: Path, cases: Iterable[str]) -> bool:
     all_agree = True
     for case in cases:
         found = compare(case, folder.resolve())
-        agrees = all(found[kind] <= limit for kind, limit in LIMITS.items())
+        limits = LIMITS | LOOSER.get(case, {})
+        agrees = all(found[kind] <= limit for kind, limit in limits.items())
         all_agree &= agrees
         verdict = "agrees" if agrees else "DIFFERS"
         print(

@@ -47,7 +47,8 @@ def load(entry: GivenWeights, path: Path, method: str, options: Mapping[str, obj
             fitting[name] = tensor
     if not fitting:
         raise VSRError(f"no tensor of {path} fits {method}: choose other weights.")
-    if unmatched := [name for name in {**wanted, **stored} if name not in fitting]:
+    unmatched = [name for name in {**wanted, **stored} if name not in fitting]
+    if unmatched:
         fault = f"{path} and {method} differ in the tensors {listed(unmatched, 4)}"
         if entry.strict is not False:
             raise VSRError(f"{fault}: choose other weights, or add `strict: false` to skip them.")

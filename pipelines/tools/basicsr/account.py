@@ -6,6 +6,7 @@ nothing has used are differences, so a key cannot be dropped by forgetting it.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum
@@ -159,11 +160,20 @@ class Section:
     def take_rest(self, target: str) -> dict[str, Any]:
         """Return all keys that have no fate yet, as they are written, and record them as carried."""
         rest = {}
-        for key, value in self._values.items():
+        for key in self._values:
             if not self.account.has((*self._path, key)):
-                self.account.record((*self._path, key), Fate.CARRIED, target)
-                rest[key] = value
+                rest[key] = self.take_as_written(key, target)
         return rest
+
+    def take_as_written(self, key: str, target: str) -> Any:
+        """Take an argument of the fork's own code, whose type is unknown."""
+        value = self.take(key, Any, target, None)
+        for item in value if isinstance(value, list) else [value]:
+            if isinstance(item, str) and re.fullmatch(r"-?\d+(\.\d*)?(e-?\d+)?", item):
+                self.account.notes.append(
+                    f"`{self.name(key)}` has a number in quotes. It stays text, as in BasicSR."
+                )
+        return value
 
     def ignore(self, *keys: str, because: str) -> None:
         """Record that these keys have no effect on the result, unless they are used elsewhere."""

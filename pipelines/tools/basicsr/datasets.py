@@ -104,6 +104,10 @@ def _folders(
         )
     hr = fork.path(section, "dataroot_gt", "the corpus's source and hr")
     lr = fork.path(section, "dataroot_lq", "the corpus's source and lr")
+    if hr == lr:
+        raise section.refusal(
+            "dataroot_lq", "is the same as `dataroot_gt`: name the folder of the LR frames alone"
+        )
     source = Path(os.path.commonpath([hr.parent, lr.parent]))
     if source == source.parent:
         raise section.refusal(

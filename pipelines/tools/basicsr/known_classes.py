@@ -8,7 +8,8 @@ compared with the versions that were read for this file.
 from __future__ import annotations
 
 from collections.abc import Container
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Literal
 
 from pipelines.tools.basicsr.account import Section
@@ -144,7 +145,7 @@ def model_class(options: Section, fork: Fork) -> ModelClass:
     known = MODELS[base] if base else ModelClass()
     # Such classes mostly add a discriminator, or pad frames for a transformer.
     adversarial = known.adversarial or "network_d" in options
-    return ModelClass(**{**vars(known), "adversarial": adversarial, "pads": True})
+    return replace(known, adversarial=adversarial, pads=True)
 
 
 def dataset_class(dataset: Section, fork: Fork) -> DatasetClass:
@@ -178,8 +179,8 @@ def _known_base(
     if name in known:
         base = name
     else:
-        names = [base for member in ancestry for base in member.bases]
-        base = next((each for each in names if each in known), None)
+        bases = chain.from_iterable(member.bases for member in ancestry)
+        base = next((each for each in bases if each in known), None)
         section.differs(key, _describe_custom(name, registry, definition, base, fork))
     for member in ancestry:
         check_unchanged(section, key, member, fork)

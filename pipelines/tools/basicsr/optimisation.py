@@ -62,7 +62,7 @@ def _schedule(train: Section, fork: Fork) -> dict[str, Any]:
     # BasicSR's `MultiStepLR` is its class with restarts.
     definition = fork.named(_MULTI_STEP[1] if name in _MULTI_STEP else name)
     warmup = train.take("warmup_iter", int, "schedule.warmup_iter", -1)
-    arguments = {key: section.take(key, Any, "schedule.options", None) for key in section}
+    arguments = {key: section.take_as_written(key, "schedule.options") for key in section}
     del arguments["type"]
     if definition:
         code = fork.reference(definition)

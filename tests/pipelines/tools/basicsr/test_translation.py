@@ -166,6 +166,7 @@ def test_without_basicsr_our_equal_loss_and_schedule_are_taken(imported, fork, m
     ("key", "value", "message"),
     [
         ("network_g.type", "Tinny", "`network_g.type`.*did you mean 'Tiny'"),
+        ("datasets.train.dataroot_lq", "datasets/REDS/sharp", "same as `dataroot_gt`"),
         ("datasets.train.color", "y", "RGB"),
         ("datasets.train.dataroot_gt", "D:\\REDS", "Windows path"),
         ("datasets.train.dataroot_gt", "data\train", "double quotes"),
@@ -215,6 +216,12 @@ def test_an_unreadable_file_gets_its_cause(fork, workspace, text, message):
     (fork / "options/bad.yml").write_text(text)
     with pytest.raises(VSRError, match=message):
         translate(fork / "options/bad.yml", workspace)
+
+
+def test_a_quoted_number_is_read_as_one_or_noted(imported):
+    result = imported({"train.total_iter": "5", "train.scheduler.milestones": ["3"]})
+    assert recipe(result).iterations == 5
+    assert "`train.scheduler.milestones` has a number in quotes" in " ".join(result.account.notes)
 
 
 def test_a_repeated_key_is_noted(fork, workspace):

@@ -6,10 +6,12 @@ import logging
 from argparse import Namespace
 
 from pipelines import results
+from pipelines.params import Params
 from pipelines.report.analysis import answer, claims, outdated
 from pipelines.report.papers import verdicts
 from pipelines.report.render import page
 from pipelines.report.viewers import preferences
+from pipelines.results import Cell
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import freshness, report_state, workspace_lock
 from pipelines.runtime.dvc.lineage import verify_outputs
@@ -44,21 +46,20 @@ def report(arguments: Namespace) -> None:
         log.warning(warning)
     for sentence in answer.unranked(loaded, cells):
         log.warning(sentence)
-    answers = next(iter(answer.by_metric(loaded, cells)), [])
-    paper_verdicts = verdicts.of_results(loaded, cells)
-    sentences = (
-        [
-            answer.caveat(answers),
-            answer.sentence(answers),
-            verdicts.count(paper_verdicts) if paper_verdicts else "",
-            claims.count(findings),
-            "`vsr report` prints the tables.",
-        ]
-        if answers
-        else []
-    )
-    print("report:", *filter(None, sentences or ["there is nothing to compare yet."]))
+    print("report:", _conclusion(loaded, cells, findings))
     end(stage)
+
+
+def _conclusion(loaded: Params, cells: list[Cell], findings: list[claims.Finding]) -> str:
+    """The report in a few sentences: the best method, and the verdicts on papers and claims."""
+    answers = next(iter(answer.by_metric(loaded, cells)), [])
+    if not answers:
+        return "there is nothing to compare yet."
+    sentences = [answer.caveat(answers), answer.sentence(answers)]
+    if paper_verdicts := verdicts.of_results(loaded, cells):
+        sentences.append(verdicts.count(paper_verdicts))
+    sentences += [claims.count(findings), "`vsr report` prints the tables."]
+    return " ".join(sentence for sentence in sentences if sentence)
 
 
 if __name__ == "__main__":

@@ -25,6 +25,9 @@ from types import FrameType
 RESULT = "dvc.lock:"
 """The prefix of the last line of a job's log, which carries the compressed dvc.lock."""
 
+OWN_CODE = "own-code.lock:"
+"""The prefix of the line before it, with the record of the files that the user's code has opened."""
+
 CODE = "code.zip"
 """The archive of this project's packages, sent if the commit does not contain them."""
 _UNPACKED = Path(".vsr/code")
@@ -40,18 +43,11 @@ def main(package: Path) -> int:
     dvc = (sys.executable, "-m", "dvc")
     for option, value in {"cache.dir": str(home / "cache"), **job["remote"]}.items():
         _call(root, *dvc, "config", "--local", option, value)
-    status = _run(
-        root,
-        sys.executable,
-        "-P",
-        "-m",
-        "pipelines.cli",
-        "repro",
-        "--pull",
-        "--trial" if job["trial"] else "--push",
-        *(["--jobs", str(job["jobs"])] if job["jobs"] else []),
-        *job["targets"],
-    )
+    options = ["--pull", "--trial" if job["trial"] else "--push"]
+    if job["jobs"]:
+        options += ["--jobs", str(job["jobs"])]
+    vsr = (sys.executable, "-P", "-m", "pipelines.cli")
+    status = _run(root, *vsr, "repro", *options, *job["targets"])
     if (root / "dvc.lock").is_file() and not job["trial"]:
         print("uploading finished results to the DVC remote", flush=True)
         if _run(root, *dvc, "push", "--run-cache", "--quiet"):  # also after a failed run
@@ -60,6 +56,8 @@ def main(package: Path) -> int:
                 "command again. The cluster keeps them."
             )
             return 1
+        if (root / "own-code.lock").is_file():
+            print(OWN_CODE, pack((root / "own-code.lock").read_bytes()), flush=True)
         print(RESULT, pack((root / "dvc.lock").read_bytes()), flush=True)
     return status
 

@@ -26,10 +26,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from pipelines.runtime import branches, job
+from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.dvc import sources
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 FORWARDED = (
     "VSR_TRAIN_WORKERS",
@@ -72,6 +75,7 @@ NEW_FILES = (
     ".vsr-project",
     "cells.json",
     "dvc.lock",
+    "own-code.lock",
 )
 """Paths under which untracked files are sent too, unless git ignores them."""
 
@@ -85,8 +89,8 @@ class Submission:
         commit: the commit to check out.
         diff: uncommitted edits of tracked files, and the untracked `NEW_FILES`.
         files: the paths that the diff changes.
-        edited: short hash of the edits, empty if there are none. It ignores dvc.lock, which the
-            diff may contain.
+        edited: short hash of the edits, empty if there are none. It ignores the lock files,
+            which the diff may contain.
         targets, jobs, trial: as for `vsr repro`.
         remote: options of the DVC remote, as in `dvc config`.
         variables: environment variables of the job.
@@ -186,17 +190,14 @@ def _installed_code(root: Path) -> dict[str, bytes]:
     """Read the installed packages' files by relative path; empty if `root` has its own code."""
     if not checkout.runs_installed_code(root):
         return {}
-    files = sorted(
-        file
-        for package in PACKAGES
-        for file in (checkout.CODE / package).rglob("*")
-        if "__pycache__" not in file.parts
-    )
-    return {
-        file.relative_to(checkout.CODE).as_posix(): file.read_bytes()
-        for file in files
-        if file.is_file()
-    }
+    files: list[Path] = []
+    for package in PACKAGES:
+        files += (checkout.CODE / package).rglob("*")
+    code = {}
+    for file in sorted(files):
+        if file.is_file() and "__pycache__" not in file.parts:
+            code[file.relative_to(checkout.CODE).as_posix()] = file.read_bytes()
+    return code
 
 
 def not_forwarded(environment: Mapping[str, str] = os.environ) -> list[str]:
@@ -233,7 +234,7 @@ def pack(wanted: Submission) -> Iterator[Path]:
 
 
 def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
-    """Return the uncommitted diff, the same diff without dvc.lock, and the changed paths.
+    """Return the uncommitted diff, the same diff without the lock files, and the changed paths.
 
     A temporary index is used, so the repository's own index is not touched.
     """
@@ -242,6 +243,8 @@ def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
         _git(root, "read-tree", "HEAD", **index)
         _git(root, "add", "--update", **index)
         _git(root, "add", "--", *(name for name in NEW_FILES if (root / name).exists()), **index)
+        for path in named_files.find(root):
+            _add_named_path(root, path, index)
         for line in _git(root, "ls-files", "--stage", "networks", **index).decode().splitlines():
             if line.startswith("160000"):  # git's mode for a repository inside another
                 inner = line.partition("\t")[2]
@@ -254,8 +257,24 @@ def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
         )
         return (
             _git(root, *diff, **index),
-            _git(root, *diff, ":(exclude)dvc.lock", **index),
+            _git(root, *diff, ":(exclude)dvc.lock", ":(exclude)own-code.lock", **index),
             tuple(names.split("\0")[:-1]),
+        )
+
+
+def _add_named_path(root: Path, path: Path, index: Mapping[str, str]) -> None:
+    """Add a file or folder that the user's code needs to an index; warn if git cannot send it."""
+    listing = ("--literal-pathspecs", "ls-files", "-z")
+    untracked = _git(root, *listing, "--others", "--exclude-standard", "--", str(path), **index)
+    # A repository inside this one is listed as a folder, and git would not send its files.
+    files = [name for name in os.fsdecode(untracked).split("\0") if (root / name).is_file()]
+    for first in range(0, len(files), 1000):  # a command line has a limited length
+        _git(root, "--literal-pathspecs", "add", "--", *files[first : first + 1000], **index)
+    if not _git(root, *listing, "--", str(path), **index):
+        log.warning(
+            "warning: your code names %s, which is not sent, because git ignores it or it is in "
+            "another repository: if the job needs it, add it with `git add --force`.",
+            path,
         )
 
 

@@ -18,6 +18,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines.own_code import observed
 from pipelines.runtime import job
 from pipelines.runtime.submission import Submission, pack
 from pipelines.support.atomic import write
@@ -118,6 +119,9 @@ def follow(
     def take(line: str) -> None:
         if line.startswith(job.RESULT):
             locks.append(job.unpack(line.removeprefix(job.RESULT).strip()))
+        elif line.startswith(job.OWN_CODE):
+            record = job.unpack(line.removeprefix(job.OWN_CODE).strip())
+            observed.add(root, observed.parse(record))
         else:
             say(line)
 
@@ -141,9 +145,8 @@ def follow(
         if info.status == "FAILED" and not locks and info.message:
             say(str(info.message).strip().splitlines()[-1])
     submitted_lock_hash = str((info.metadata or {}).get("lock", ""))
-    return str(info.status), save_lock(
-        root, name, submitted_lock_hash, locks[-1]
-    ) if locks else None
+    saved = save_lock(root, name, submitted_lock_hash, locks[-1]) if locks else None
+    return str(info.status), saved
 
 
 def stop(client: JobSubmissionClient, name: str) -> None:
@@ -218,12 +221,13 @@ def list_jobs(client: JobSubmissionClient) -> list[JobInfo]:
 def _attempts(client: JobSubmissionClient, key: str) -> dict[int, JobDetails]:
     """The cluster's jobs for a submission key, by attempt number."""
     prefix = f"{_PREFIX}{key}-"
-    return {
-        int(str(details.submission_id).removeprefix(prefix)): details
-        for details in client.list_jobs()
-        if str(details.submission_id).startswith(prefix)
-        and str(details.submission_id).removeprefix(prefix).isdigit()
-    }
+    attempts = {}
+    for details in client.list_jobs():
+        name = str(details.submission_id)
+        number = name.removeprefix(prefix)
+        if name.startswith(prefix) and number.isdigit():
+            attempts[int(number)] = details
+    return attempts
 
 
 @contextmanager

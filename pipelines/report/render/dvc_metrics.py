@@ -28,7 +28,9 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
         params: params.yaml, which names the suites' metrics.
         out: the folder to create.
     """
-    shown = list(dict.fromkeys(name for suite in params.suites.values() for name in suite.metrics))
+    shown: list[str] = []
+    for suite in params.suites.values():
+        shown += suite.metrics
     rows: list[dict[str, object]] = []
     by_method: dict[str, dict[str, Any]] = {}
     for cell in cells:

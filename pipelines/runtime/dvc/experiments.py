@@ -15,9 +15,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines import params
+from pipelines.params.own_code import entries_in
 from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.git import git
 from pipelines.support import checkout, user_code
+from pipelines.support.checkout import COPIES, original
 from pipelines.support.errors import VSRError
 
 NAME = "DVC_EXP_NAME"
@@ -28,17 +30,11 @@ PATCHED = "DVC_EXP_PATCHED_BY_VSR"
 
 PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
 
-COPIES = Path(".dvc", "tmp", "exps")
 _FOLDERS_OF_DVC = ("cache", "celery", "run", "standalone")
 """Folders that DVC creates in `COPIES` on demand. It would write through a link of such a name."""
 
 _OWN_FILES = ("networks", "recipes", "splits")
 _MAX_ADDED_BYTES = 1_000_000
-
-
-def original(root: Path) -> Path:
-    """The original workspace if `root` is DVC's temporary copy of one, otherwise `root` itself."""
-    return next((folder for folder in root.parents if root.is_relative_to(folder / COPIES)), root)
 
 
 def is_copy(root: Path) -> bool:
@@ -151,20 +147,23 @@ def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
         for name, profile in profiles.items():
             if profile.network:
                 yield f"{method}.{name}.network.class", user_code.split(profile.network.class_)[0]
+    for entry in entries_in(loaded):
+        yield f"the code {entry.code}", user_code.split(entry.code)[0]
+        if entry.weights:
+            yield f"the code {entry.code}", entry.weights
     for name, external in loaded.externals.items():
         if external.folder:
             yield f"externals.{name}.folder", external.folder
-            continue
-        key = "results" if external.results else "command"
-        for word in (
-            [external.results]
-            if external.results
-            else [word.rpartition("=")[2] for word in external.words]
-        ):
-            yield (
-                f"externals.{name}.{key}",
-                os.path.dirname(word.partition("{")[0]) if "{" in word else word,
-            )
+        elif external.results:
+            yield f"externals.{name}.results", _fixed_part(external.results)
+        else:
+            for word in external.words:  # a path may follow an option, as in `--model=PATH`
+                yield f"externals.{name}.command", _fixed_part(word.rpartition("=")[2])
+
+
+def _fixed_part(path: str) -> str:
+    """The folder before a path's first placeholder: `../made` for `../made/{corpus}`."""
+    return os.path.dirname(path.partition("{")[0]) if "{" in path else path
 
 
 def _link_outside(root: Path, path: Path, key: str) -> None:

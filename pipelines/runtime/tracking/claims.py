@@ -27,9 +27,12 @@ def log(found: Iterable[claims.Finding], outdated: Collection[str] = ()) -> None
         VSRError: MLflow does not answer, or rejects a run.
     """
     current = {}
-    for finding in (finding for finding in found if finding.effect):
+    for finding in found:
+        if not finding.effect:
+            continue
         record = {key: value for key, value in claims.record(finding).items() if value is not None}
         description = [finding.conditions, *finding.differences]
+        note = "\n".join(f"- {line}" for line in description)
         run = tracking.Run.find_or_create(
             name=finding.key,
             run_key=hashlib.sha256(json.dumps(record).encode()).hexdigest()[:16],
@@ -38,7 +41,7 @@ def log(found: Iterable[claims.Finding], outdated: Collection[str] = ()) -> None
                 "vsr.claim": finding.key,
                 "vsr.verdict": finding.verdict,
                 "vsr.current": "true",
-                "mlflow.note.content": "\n".join(f"- {line}" for line in description),
+                "mlflow.note.content": note,
             },
             inputs=[],
             experiment=CLAIMS,

@@ -14,9 +14,12 @@ def run_name(subject: str, corpus: str, degradation: str | None, corpora: Collec
         degradation: the run's degradation, or None.
         corpora: all corpora that runs of this MLflow experiment can have.
     """
-    return " ".join(
-        part for part in (subject, degradation, corpus if len(corpora) > 1 else None) if part
-    )
+    parts = [subject]
+    if degradation:
+        parts.append(degradation)
+    if len(corpora) > 1:
+        parts.append(corpus)
+    return " ".join(parts)
 
 
 def device_tags(**devices: str | None) -> dict[str, str]:

@@ -59,12 +59,13 @@ def tracked(
         "corpus": entry.corpus,
         "degradation": entry.degradation,
     }
+    inputs = [(path, digest, "prior") for path, digest in stage.inputs.items()]
     run = tracking.Run.find_or_create(
         name=tracking.run_name(entry.prior, entry.corpus, entry.degradation or "hr", corpora),
         run_key=stage.run_key,
         params={"frames": entry.frames, **saved_network.flat(provenance)},
         tags={f"vsr.{key}": value for key, value in tags.items() if value},
-        inputs=[(path, digest, "prior") for path, digest in stage.inputs.items()],
+        inputs=inputs,
         experiment=EXPERIMENT,
     )
     with run.working():

@@ -23,7 +23,10 @@ _MAX_DIGEST = 36
 
 def provenance_tags() -> dict[str, str]:
     """MLflow tags for package versions, DVC stage and experiment, git commit and dirty flag."""
-    tags = {f"version.{name}": version for name in _PACKAGES if (version := _version(name))}
+    tags = {}
+    for package in _PACKAGES:
+        if version := _version(package):
+            tags[f"version.{package}"] = version
     if stage := os.environ.get("DVC_STAGE"):
         tags |= {"dvc.stage": stage, "mlflow.source.name": stage}
     if experiment := os.environ.get(experiments.NAME):

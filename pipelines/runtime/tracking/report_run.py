@@ -150,20 +150,22 @@ def _view(key: str, suite: Suite, cells: list[Cell], params: Params, branch: Bra
 
     The view is named like the suite, and ends in the branch's name if the suite's alias does.
     """
-    leads = dict.fromkeys(params.tests.corpora[corpus].protocols[0] for corpus in suite.corpora)
-    shown = dict.fromkeys(metric_name(lead, name) for name in suite.metrics for lead in leads)
+    protocols = [params.tests.corpora[corpus].protocols[0] for corpus in suite.corpora]
+    shown: list[str] = []
+    for metric in suite.metrics:
+        shown += [metric_name(protocol, metric) for protocol in protocols]
     samples = {cell.corpus: list(cell.samples().values()) for cell in cells if cell.applicable}
+    images = []
+    for corpus in suite.corpora:
+        if clips := samples.get(corpus):
+            images.append(f"{corpus}/{clips[0].name}/restored")
     tracking.save_view(
         EVALUATIONS,
         key + SuiteAlias.find(registry.MODEL, key, branch).suffix,
         title=suite.title,
         where=of_suite(key, branch),
         params=["corpus", "degradation"],
-        metrics=list(shown),
+        metrics=list(dict.fromkeys(shown)),
         against="cost/parameters",
-        images=[
-            f"{corpus}/{clips[0].name}/restored"
-            for corpus in suite.corpora
-            if (clips := samples.get(corpus))
-        ],
+        images=images,
     )

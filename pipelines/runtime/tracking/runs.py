@@ -147,6 +147,8 @@ class Run:
         """
         store = uri()
         all_tags = {**provenance_tags(), **tags, RUN_KEY: run_key}
+        all_tags = {valid_key(key): redact(value) for key, value in all_tags.items()}
+        texts = {valid_key(key): redact(str(value)) for key, value in params.items()}
         branch = branches.current()
         with translate_errors(store), exclusive(store):
             client = connect(store, create=True)
@@ -155,8 +157,8 @@ class Run:
                 experiment=experiment,
                 experiment_tags=projects.creation_tags(experiment),
                 name=name,
-                params={valid_key(key): redact(str(value)) for key, value in params.items()},
-                tags={valid_key(key): redact(value) for key, value in all_tags.items()},
+                params=texts,
+                tags=all_tags,
                 inputs=inputs,
                 root=experiments.original(workspace_params.find().parent),
                 branch=branch,

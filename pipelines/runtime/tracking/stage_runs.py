@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -54,7 +54,7 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
         run_key=record["run_key"],
         params=record["params"],
         tags=tags,
-        inputs=[(path, digest, "training") for path, digest in inputs.items()],
+        inputs=_datasets(inputs, "training"),
         experiment=METHODS,
     )
 
@@ -68,7 +68,7 @@ def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
     step = record["kept"]["step"] if "kept" in record else iterations
     return {
         "vsr.kept_step": str(step),
-        "mlflow.note.content": "\n".join(f"- {note}" for note in record["notes"]),
+        "mlflow.note.content": _description(record["notes"]),
     }
 
 
@@ -99,29 +99,29 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
         for name, value in {**tags, "seed": result.seed}.items()
         if value is not None
     }
+    known_tags = {f"vsr.{name}": value for name, value in known.items()}
+    skipped = "; ".join(f"{name}: {reason}" for name, reason in result.lead.skipped.items())
     run = tracking.Run.find_or_create(
         name=tracking.run_name(result.method, corpus, degradation, params.tests.corpora),
         run_key=stage.run_key,
         params=known,
         tags={
-            **{f"vsr.{name}": value for name, value in known.items()},
+            **known_tags,
             **tracking.device_tags(device=result.device, scoring_device=result.scoring_device),
             **_degradation_tags(params, degradation),
             "vsr.suite": suite_tag(params, result.method, corpus, degradation),
-            "vsr.skipped": "; ".join(
-                f"{name}: {reason}" for name, reason in result.lead.skipped.items()
-            )
-            or "nothing",
+            "vsr.skipped": skipped or "nothing",
             "vsr.network": str(result.run_key),
-            "mlflow.note.content": "\n".join(f"- {note}" for note in result.notes),
+            "mlflow.note.content": _description(result.notes),
         },
-        inputs=[(path, digest, "evaluation") for path, digest in stage.inputs.items()],
+        inputs=_datasets(stage.inputs, "evaluation"),
         experiment=EVALUATIONS,
     )
     run.metrics(0, _values(result))
     for clip in list(results.samples(folder).values())[:1]:  # the report has the others
         # Footage may have no ground truth.
-        files = [file for name in _SAMPLES if (file := clip / f"{name}.png").exists()]
+        candidates = [clip / f"{name}.png" for name in _SAMPLES]
+        files = [file for file in candidates if file.exists()]
         run.images(0, {f"{corpus}/{clip.name}/{file.stem}": read_picture(file) for file in files})
     table = stage.work / "clips.csv"
     _clips(result).to_csv(table, index=False)
@@ -154,7 +154,7 @@ def measurement(
         params={name.removeprefix("vsr."): value for name, value in tags.items()}
         | {"lr": f"{timing.lr[1]}x{timing.lr[0]}", **conditions},
         tags=tags | tracking.device_tags(device=timing.device),
-        inputs=[(path, digest, "measurement") for path, digest in stage.inputs.items()],
+        inputs=_datasets(stage.inputs, "measurement"),
         experiment=MEASUREMENTS,
     )
     run.update(cost_metrics(cost, timing))
@@ -164,6 +164,16 @@ def measurement(
 def metric_name(protocol: str, name: str) -> str:
     """A metric's name in MLflow: `protocol/name` if it depends on the protocol, else `name`."""
     return f"{protocol}/{name}" if metrics.get(name).channel == "protocol" else name
+
+
+def _description(notes: Sequence[str]) -> str:
+    """A run's description: its notes as a Markdown list."""
+    return "\n".join(f"- {note}" for note in notes)
+
+
+def _datasets(inputs: Mapping[str, str], context: str) -> list[tuple[str, str, str]]:
+    """Turn DVC's hashes by path into the `inputs` of `Run.find_or_create`."""
+    return [(path, digest, context) for path, digest in inputs.items()]
 
 
 def _tags(record: Record, *, corpus: str | None, degradation: str | None) -> dict[str, str]:
@@ -238,28 +248,23 @@ def cost_metrics(cost: Cost | None, timing: Timing) -> dict[str, float]:
             "peak_memory",
         }
     )
-    return {
-        **({"cost/parameters": float(cost.parameters), "cost/gmacs": cost.gmacs} if cost else {}),
-        **{
-            f"cost/{timing.device}_{name}": float(value)
-            for name, value in timed.items()
-            if value is not None
-        },
-    }
+    values = {}
+    if cost:
+        values["cost/parameters"] = float(cost.parameters)
+        values["cost/gmacs"] = cost.gmacs
+    for name, value in timed.items():
+        if value is not None:
+            values[f"cost/{timing.device}_{name}"] = float(value)
+    return values
 
 
 def _clips(result: Result) -> pd.DataFrame:
     """A table of a result's scores, with one row per clip and protocol."""
     import pandas as pd
 
-    return pd.DataFrame(
-        {
-            "clip": as_text(clip),
-            "protocol": protocol,
-            **clip_scores.metrics,
-            "frames": clip_scores.frames,
-            "lossless": clip_scores.lossless,
-        }
-        for protocol, means in result.protocols.items()
-        for clip, clip_scores in means.clips.items()
-    )
+    rows = []
+    for protocol, means in result.protocols.items():
+        for clip, scored in means.clips.items():
+            counts = {"frames": scored.frames, "lossless": scored.lossless}
+            rows.append({"clip": as_text(clip), "protocol": protocol, **scored.metrics, **counts})
+    return pd.DataFrame(rows)

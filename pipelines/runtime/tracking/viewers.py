@@ -22,16 +22,7 @@ def log(studies: Iterable[Study]) -> None:
             inputs=[],
             experiment=VIEWERS,
         )
-        values = {
-            f"{kind}{end}/{method}": value
-            for kind, estimates in (("preferred", study.rates), ("score", study.scores))
-            for method, estimate in estimates.items()
-            for end, value in zip(("", "_low", "_high"), estimate, strict=True)
-            if value is not None
-        }
-        run.metrics(
-            0, values | {f"agreement/{name}": share for name, share in study.agreement.items()}
-        )
+        run.metrics(0, _metrics(study))
         run.finish("FINISHED")
         earlier = {
             other: tags
@@ -39,3 +30,16 @@ def log(studies: Iterable[Study]) -> None:
             if other != run and tags["mlflow.runName"] == study.suite
         }
         tracking.supersede(earlier)
+
+
+def _metrics(study: Study) -> dict[str, float]:
+    """Each method's preference rate and score with their intervals, and each metric's agreement."""
+    values = {}
+    for kind, estimates in (("preferred", study.rates), ("score", study.scores)):
+        for method, estimate in estimates.items():
+            for ending, value in zip(("", "_low", "_high"), estimate, strict=True):
+                if value is not None:
+                    values[f"{kind}{ending}/{method}"] = value
+    for metric, share in study.agreement.items():
+        values[f"agreement/{metric}"] = share
+    return values

@@ -77,10 +77,8 @@ def save_view(
         }
         for key in map(image_key, images)
     ]
-    columns = [
-        *(f"metrics.`{key}`" for key in [*metrics, against]),
-        *(f"params.`{key}`" for key in params),
-    ]
+    columns = [f"metrics.`{key}`" for key in [*metrics, against]]
+    columns += [f"params.`{key}`" for key in params]
     state = _state(name, title, where, columns, charts)
     _save(experiment, name, state | {"orderByKey": f"params.`{params[-1]}`", "orderByAsc": True})
 
@@ -167,11 +165,15 @@ def view_addresses() -> dict[str, str]:
     """
     store = uri()
     with translate_errors(store):
-        own = projects.scoped(connect(store), f"{projects.DEFAULT}/")
-        return {
-            name: f"#/experiments/{experiment.experiment_id}/runs?viewStateShareKey={name}"
-            "&workflowType=machine_learning"  # MLflow's default pages are for language models
-            for experiment in connect(store).search_experiments()
-            if experiment.name.startswith(own)
-            for name in (key.removeprefix(_TAG) for key in experiment.tags if key.startswith(_TAG))
-        }
+        client = connect(store)
+        prefix = projects.scoped(client, f"{projects.DEFAULT}/")
+        experiments = [each for each in client.search_experiments() if each.name.startswith(prefix)]
+    addresses = {}
+    for experiment in experiments:
+        names = [key.removeprefix(_TAG) for key in experiment.tags if key.startswith(_TAG)]
+        for name in names:
+            addresses[name] = (
+                f"#/experiments/{experiment.experiment_id}/runs?viewStateShareKey={name}"
+                "&workflowType=machine_learning"  # MLflow's default pages are for language models
+            )
+    return addresses

@@ -20,6 +20,7 @@ from typing import Any
 import pytest
 
 from pipelines.runtime import job, submit
+from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.submission import Submission, not_forwarded, pack, submission
 from pipelines.runtime.submit import save_lock
 from pipelines.support.errors import VSRError
@@ -229,6 +230,7 @@ class Cluster:
         return self.jobs[0].status
 
     async def tail_job_logs(self, name: str) -> AsyncIterator[str]:
+        yield f"{job.OWN_CODE} {job.pack(json.dumps(['f', 'kernel.txt', 'abc']).encode())}\n"
         yield f"working\n{job.RESULT} {job.pack(b'of the job')}\n"
 
 
@@ -245,6 +247,27 @@ def test_a_job_that_is_followed_later_leaves_a_changed_lock_alone(root: Path) ->
         root / ".vsr/jobs" / f"{name}.dvc.lock",
     )
     assert (root / "dvc.lock").read_text() == "changed here" and said == ["working"]
+    assert "kernel.txt" in (root / "own-code.lock").read_text()
+
+
+@pytest.mark.slow
+def test_files_that_the_users_code_names_are_sent_or_named(root: Path, monkeypatch, caplog) -> None:
+    for name in ("kernel [1].txt", "ignored", "unrelated.txt"):
+        (root / name).write_text("1")
+    monkeypatch.setattr(named_files, "find", lambda root: [Path("kernel [1].txt"), Path("ignored")])
+    before = of(root)
+    assert before.files == ("kernel [1].txt",) and "your code names ignored" in caplog.text
+    (root / "own-code.lock").write_text("\n")
+    assert of(root).key == before.key and "own-code.lock" in of(root).files
+
+
+@pytest.mark.slow
+def test_a_job_gets_the_branch_that_submits_it(root: Path) -> None:
+    before = of(root)
+    git(root, "checkout", "--quiet", "-b", "idea")
+    wanted = of(root)
+    assert wanted.key != before.key
+    assert json.loads(wanted.environment["VSR_BRANCH"])["name"] == "idea"
 
 
 @pytest.mark.slow

@@ -110,7 +110,7 @@ def _wait_for_background(root: Path) -> None:
 
 
 def _dvc(root: Path, *words: str) -> None:
-    identity = {}
+    identity: dict[str, str] = {}
     for role in ("AUTHOR", "COMMITTER"):
         identity |= {f"GIT_{role}_NAME": "benchmark", f"GIT_{role}_EMAIL": "benchmark@localhost"}
     workspace.finish(root, workspace.start(root, ["dvc", *words], **identity))

@@ -187,7 +187,7 @@ def _names() -> dict[str, set[str]]:
         "network": networks,
         "weights": weights,
         "network or weights": networks | weights,
-        "recipe": set(params.load().recipes),
+        "recipe": {*params.load().recipes, "vignette_x4"},
         "data set": set(DATASETS),
         "metric": {*METRICS, "mae"},
         "protocol": set(PROTOCOLS),
@@ -375,7 +375,9 @@ def _check_examples(blocks: Iterable[str]) -> None:
         tree = _merged(tree, _placed(yaml.safe_load(block)))
         loaded = params.Params.model_validate(tree)
         references.check(loaded)
-        _check_names("network", loaded.methods)
+        for name, profiles in loaded.methods.items():
+            if not any(profile.network for profile in profiles.values()):
+                _check_names("network", [name])
         _check_names(
             "weights",
             (

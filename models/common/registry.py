@@ -364,7 +364,12 @@ def create(name: str, **options: object) -> Network:
                 setattr(network, method, functools.partial(_call_padded, multiple, strides, call))
     if any(map(nn.parameter.is_lazy, network.parameters())):
         with _foreign_code(f"the lazy layers of {name} cannot be created"), torch.no_grad():
-            network.eval()(torch.zeros(1, network.window or max(2, network.min_frames), 3, 64, 64))
+            frames = network.window or max(2, network.min_frames)
+            priors = {}
+            for keyword, shape in network.prior_shapes.items():
+                side = math.ceil(64 / strides[keyword])
+                priors[keyword] = torch.zeros(1, frames, shape["channels"], side, side)
+            network.eval()(torch.zeros(1, frames, 3, 64, 64), **priors)
         network.train()
     if declared or not foreign.is_ours(type(network)):
         methods = ["forward", "learn"]

@@ -52,9 +52,10 @@ def init(
     merged = creation.params_of(names)
     loaded = creation.load_studies(names)
     root = folder.expanduser().resolve()
-    creation.create(root, merged.text, studies.recipes(SHIPPED, names))
+    code = studies.code(names)
+    creation.create(root, merged.text, studies.recipes(SHIPPED, names) | code)
     cells_file.refresh(root, loaded)
-    creation.commit(root)
+    creation.commit(root, code)
     print(f"Made a workspace in {root} with {_join_names(names)}.")
     _say_kept(merged)
     _say_needs(loaded)
@@ -159,6 +160,8 @@ def _add(root: Path, names: Sequence[str]) -> None:
         else f"params.yaml already has {_join_names(names)}.",
         flush=True,
     )
+    if merged.copied:
+        print(f"Copied its code: {', '.join(merged.copied)}.")
     _say_kept(merged)
 
 

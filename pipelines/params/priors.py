@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, BeforeValidator, Field, PositiveFloat, PositiveInt
+from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, PositiveFloat, PositiveInt
 
 from pipelines.params.base import Name, Strict, optional
 from pipelines.params.own_code import OwnCode
@@ -83,15 +83,22 @@ class OwnPrior(OwnCode):
     `prior` is trained or tested on.
     """
 
+    model_config = ConfigDict(serialize_by_alias=True)
+
     backend: Literal["own"]
     takes: Literal["frame", "clip"]
     """With `frame`, the code maps (N, 3, h, w) to (N, C, h / stride, w / stride). With `clip`, it
     maps (1, T, 3, h, w) to (1, T, C, h / stride, w / stride)."""
-    stride: PositiveInt = 1
-    """The side of the square of LR pixels that one value describes. Frames are padded to multiples
-    of it before the code gets them."""
+    stride_: PositiveInt | None = Field(default=None, alias="stride")
+    """For a prior that is smaller than its frames: the side of the square of LR pixels that one
+    value describes. Frames are padded to multiples of it before the code gets them."""
     batch: PositiveInt | None = optional()
     """The most frames in one call. By default it is one `frame`, or the whole `clip`."""
+
+    @property
+    def stride(self) -> int:
+        """The key `stride`, or 1 for a prior of its frames' size."""
+        return self.stride_ or 1
 
     @property
     def frames_per_call(self) -> int | None:
@@ -103,9 +110,9 @@ class PriorShape(Strict):
     """The shape in which a network takes a prior of your own."""
 
     channels: PositiveInt
-    stride: PositiveInt = 1
-    """The prior is (channels, h / stride, w / stride) for an LR frame of h × w pixels. Frames are
-    padded to multiples of the stride."""
+    stride: PositiveInt | None = optional()
+    """The prior is (channels, h / stride, w / stride) for an LR frame of h × w pixels, or of the
+    frame's size without this key. Frames are padded to multiples of the stride."""
 
 
 _RESERVED = ("lr", "hr", "between", "sharpened", "latents", "size", "kept", "truth", "frames")

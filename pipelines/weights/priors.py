@@ -28,7 +28,8 @@ def provenance(
         VSRError: the weights are missing, or the backend cannot load their model type.
     """
     if isinstance(model, params.OwnPrior):
-        return model.model_dump(mode="json", exclude={"files"}, exclude_none=True)
+        written = model.model_dump(mode="json", exclude={"files"}, exclude_none=True)
+        return written | {"stride": model.stride}
     if not isinstance(model, params.Sam | params.Raft):
         return model.model_dump()
     path = resolve(model.weights)

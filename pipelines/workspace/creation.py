@@ -83,7 +83,7 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
         new = {file for file in texts if not (root / file).exists()}
         _repositories(root)
         for file, text in texts.items():
-            (root / file).parent.mkdir(exist_ok=True)
+            (root / file).parent.mkdir(parents=True, exist_ok=True)
             if file in new:
                 (root / file).write_text(schemas.linked(file, text), encoding="utf-8")
             elif file in _IGNORES:
@@ -91,10 +91,11 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
         undo.pop_all()
 
 
-def commit(root: Path) -> None:
+def commit(root: Path, further: Iterable[Path] = ()) -> None:
     """Commit the workspace's own files if the git repository has no commit yet.
 
-    `vsr submit` and `dvc exp` need a commit. Other files in the folder are not added.
+    `vsr submit` and `dvc exp` need a commit. Of other files in the folder, only `further` are
+    added.
 
     Raises:
         VSRError: git fails.
@@ -109,6 +110,7 @@ def commit(root: Path) -> None:
     identity = () if has_identity else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
     files += [str(path) for path in (DEFAULTS, PROJECT, schemas.FOLDER) if (root / path).exists()]
+    files += map(str, further)
     _run(root, "git", "add", "--force", "--", *files)
     _run(
         root,

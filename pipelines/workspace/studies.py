@@ -1,7 +1,8 @@
 """Studies: shipped fragments of params.yaml, each defining one complete comparison.
 
-The first line of a study's file is a comment with its title. A file of the same name in
-`studies/recipes` has the methods that only this study uses.
+The first line of a study's file is a comment with its title. Files of the same name in
+`studies/recipes` and `studies/degradations` have the methods and recipes that only this study uses.
+A folder of that name in `studies/networks` has its own code, which a workspace gets a copy of.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +18,7 @@ import yaml
 
 from pipelines import params
 from pipelines.params import yaml_files
-from pipelines.support import checkout
+from pipelines.support import atomic, checkout
 from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
 
@@ -64,6 +66,8 @@ _MAPS = (
     ("claims",),
 )
 _LISTS: tuple[tuple[str, ...], ...] = (("degradations",), ("tests", "degradations"))
+_RECIPE_FOLDERS = {"methods": "recipes", "recipes": "degradations"}
+"""The folder of `studies` with the additions to each of `params.FILES`."""
 _OF_SUITES = ("methods", "corpora", "degradations")
 
 
@@ -97,12 +101,14 @@ class Merged:
     """The result of merging studies into a params.yaml.
 
     `text` is the new file. `added` lists the new entries, and `kept` the existing entries that were
-    left unchanged although a study defines them differently, both as `section.name`.
+    left unchanged although a study defines them differently, both as `section.name`. `copied` lists
+    the new files of code by their paths, and `kept` also those that exist with other content.
     """
 
     text: str
     added: list[str] = field(default_factory=list)
     kept: list[str] = field(default_factory=list)
+    copied: list[str] = field(default_factory=list)
 
 
 @cache
@@ -183,20 +189,40 @@ def merge(text: str, names: Iterable[str]) -> Merged:
 
 
 def recipes(root: Path, names: Iterable[str]) -> dict[Path, str]:
-    """The text of a workspace's methods with those that only these studies have; empty for none."""
-    file = params.FILES["methods"]
-    text = before = (root / file).read_text(encoding="utf-8")
+    """Add the methods and recipes that only these studies have to the texts of a workspace's files.
+
+    Returns:
+        The new text of each file that gains an entry, by its path in the workspace.
+    """
+    texts: dict[Path, str] = {}
+    for name, (section, folder) in product(dict.fromkeys(names), _RECIPE_FOLDERS.items()):
+        source = checkout.SHIPPED / "studies" / folder / f"{name}.yaml"
+        if not source.is_file():
+            continue
+        file = params.FILES[section]
+        existing = yaml_files.read(root / file)
+        added = source.read_text(encoding="utf-8")
+        for entry in yaml.load(added, yaml.CSafeLoader):
+            if entry not in existing:
+                text = texts.get(file) or (root / file).read_text(encoding="utf-8")
+                texts[file] = f"{text.rstrip()}\n\n{yaml_editor.entry_of(added, [entry])}\n"
+    return texts
+
+
+def code(names: Iterable[str]) -> dict[Path, str]:
+    """The text of the Python files of these studies, by their path in a workspace."""
+    folder = checkout.SHIPPED / "studies"
+    texts = {}
     for name in names:
-        if (own := checkout.SHIPPED / "studies" / "recipes" / f"{name}.yaml").is_file():
-            added = own.read_text(encoding="utf-8")
-            for method in yaml.load(added, yaml.CSafeLoader):
-                if method not in yaml_files.read(root / file):
-                    text = f"{text.rstrip()}\n\n{yaml_editor.entry_of(added, [method])}\n"
-    return {} if text == before else {file: text}
+        for file in sorted((folder / checkout.NETWORKS / name).glob("*.py")):
+            texts[file.relative_to(folder)] = file.read_text(encoding="utf-8")
+    return texts
 
 
 def add(root: Path, names: Collection[str]) -> Merged:
-    """Merge studies into the params.yaml of a workspace.
+    """Merge studies into the params.yaml of a workspace, and copy their code into it.
+
+    A file of that code which the workspace already has stays as it is.
 
     Raises:
         VSRError: params.yaml is or would become invalid, or `merge` fails. The file is unchanged.
@@ -213,6 +239,13 @@ def add(root: Path, names: Collection[str]) -> Merged:
                 f"({str(error).rstrip('.')}): correct that, or make a workspace "
                 f"of its own with `vsr init DIR --study {' --study '.join(names)}`."
             ) from error
+    for file, text in code(names).items():
+        if not (root / file).exists():
+            (root / file).parent.mkdir(parents=True, exist_ok=True)
+            atomic.write(root / file, text.encode())
+            merged.copied.append(file.as_posix())
+        elif (root / file).read_bytes() != text.encode():
+            merged.kept.append(file.as_posix())
     return merged
 
 

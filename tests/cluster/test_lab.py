@@ -15,11 +15,13 @@ from pipelines import results, weights
 from tests.cluster.hosts import hosts
 from tests.cluster.lab import S3, WORKERS, Lab, lacking
 from tests.support import choices
+from tests.support.own_method import shrink
 from tests.support.project import IDENTITY, ROOT, recall_analyses, smallest
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
 STUDY = "home/study"
+REMOTE = f"dvc remote add --default store s3://lab/vsr; dvc remote modify store endpointurl {S3}"
 PROGRESS = "head/home/vsr-jobs/*/.vsr/work/*/progress.log"
 CHECKPOINT = "head/home/vsr-jobs/*/.vsr/work/*/last.pt"
 
@@ -61,10 +63,7 @@ def prepare(lab, corpus, edit=lambda tree: None):
     edit(tree)
     choices.put(root, tree)
     (typed,) = re.findall(r"^vsr repro ingest.*", (ROOT / "infra/README.md").read_text(), re.M)
-    remote = (
-        f"dvc remote add --default store s3://lab/vsr; dvc remote modify store endpointurl {S3}"
-    )
-    lab.hosts.run("laptop", "sh", "-ec", f"{remote}; {typed}", cwd=STUDY)
+    lab.hosts.run("laptop", "sh", "-ec", f"{REMOTE}; {typed}", cwd=STUDY)
     return root
 
 
@@ -142,6 +141,22 @@ def test_a_submitted_trial_forecasts_for_each_worker_and_leaves_nothing(lab):
     assert not stages(log, "uploaded") and (root / "dvc.lock").read_text() == lock
     assert not (root / "report").exists()
     assert "vsr/methods" not in lab.python("import mlflow; print(mlflow.search_experiments())")
+
+
+@pytest.mark.long
+def test_a_whole_method_of_the_workspace_runs_on_the_workers(lab):
+    lab.hosts.run("laptop", "vsr", "init", "study", "--study", "own_method")
+    root = lab.hosts.folder / "laptop" / STUDY
+    recall_analyses(root)
+    tree = choices.shipped(root)
+    shrink(tree)
+    choices.put(root, tree)
+    lab.hosts.run("laptop", "sh", "-ec", REMOTE, cwd=STUDY)
+    log = lab.hosts.run("laptop", "vsr", "submit", cwd=STUDY)
+    own = {"degrade@photos-ringing_x4", "prior@dino-photos-ringing_x4", "train@dino_1"}
+    assert own < stages(log, "done") and "failed" not in log, log
+    assert {cell.prior["name"] for cell in results.load(root / "results")} == {"dino", "blank"}
+    assert "dino_helps" in (root / "report/claims.csv").read_text()
 
 
 def wait_until(condition, job):

@@ -43,6 +43,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
         "lite",
         "lite_fast_v2",
         "lite_video_v2",
+        "own_method",
         "shipped",
         "small_systems",
         studies.STARTER,

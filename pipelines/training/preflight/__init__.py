@@ -44,6 +44,11 @@ def check(loaded: Params, name: str) -> None:
             raise VSRError(
                 f"{experiment.method} takes {needed}: set `prior` to a model that computes it."
             )
+        if network.prior_shapes and experiment.prior not in loaded.own_priors:
+            raise VSRError(
+                f"{experiment.method} takes a prior of your own, and {experiment.prior} is not "
+                "one: set `prior` to an entry of `priors` with `backend: own`."
+            )
         if training is not None and is_foreign(network) and not network.frozen:
             notes.show(rehearsal.rehearse(_with_layers(loaded, name), training))
     except VSRError as error:

@@ -21,6 +21,7 @@ NAMES = (
     "pipeline.overhead",
     "pipeline.scaling",
     "pipeline.cores",
+    "pipeline.own_inputs",
     "film",
     "flows",
     "convolution",

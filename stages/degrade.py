@@ -8,6 +8,7 @@ from functools import partial
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
+from pipelines.params.own_code import entries_in
 from pipelines.runtime import placement
 from pipelines.runtime.dvc import finished
 from pipelines.runtime.dvc.lineage import verify
@@ -26,7 +27,9 @@ def degrade(arguments: Namespace) -> None:
     jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.names(arguments.split)}
     out = data("lr", corpus, degradation)
     reused = finished.reuse_clips(stage, jobs)
-    seconds = placement.PIXEL * placement.pixels(hr, jobs.keys() - reused.keys())
+    pixels = placement.pixels(hr, jobs.keys() - reused.keys())
+    runs_own_code = pixels > 0 and any(entries_in(recipe))
+    seconds = None if runs_own_code else placement.PIXEL * pixels  # its time is unknown
     with placement.choose_placement(seconds) as place:
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"

@@ -42,8 +42,10 @@ def motions(root: Path, loaded: params.Params, name: str) -> dict[str, str]:
         VSRError: the corpus is not Vimeo-90K, or see `motion.published`.
     """
     test, corpus = loaded.tests.corpora.get(name), loaded.corpora[name]
-    needing = [each for each in (test.protocols if test else ()) if protocols.get(each).motion]
-    if not test or not needing:
+    if not test:
+        return {}
+    needing = [protocol for protocol in test.protocols if protocols.get(protocol).motion]
+    if not needing:
         return {}
     if not isinstance(corpus, params.Vimeo90k) or test.split != "test":
         raise VSRError(
@@ -64,14 +66,13 @@ def _check_disk(root: Path, loaded: params.Params, corpora: Iterable[str]) -> No
     This is the least that the study needs; a trial forecasts all of it.
 
     Raises:
-        VSRError: it has not.
+        VSRError: the disk has too little free space.
     """
-    sizes = {
-        name: 3 * pixels
-        for name in corpora
-        if not (root / "data" / "hr" / name).is_dir()
-        and (pixels := _pixels(loaded.corpora[name], root))
-    }
+    sizes = {}
+    for name in corpora:
+        is_ingested = (root / "data" / "hr" / name).is_dir()
+        if not is_ingested and (pixels := _pixels(loaded.corpora[name], root)):
+            sizes[name] = 3 * pixels  # bytes of RGB
     if sizes and not ledger.is_trial():
         needed = copies(root) * sum(sizes.values())
         downloads.check_room(root, needed, f"ingesting {' and '.join(sizes)}")

@@ -214,7 +214,9 @@ def _with_progress(label: str, files: Iterable[Path]) -> Iterator[Path]:
     """Yield files, and show how many of their bytes are done."""
     from tqdm import tqdm
 
-    sizes = {file: file.stat().st_size if file.exists() else 0 for file in files}
+    sizes = {}
+    for file in files:
+        sizes[file] = file.stat().st_size if file.exists() else 0  # a symlink may dangle
     with tqdm(
         desc=label, total=sum(sizes.values()), unit="B", unit_scale=True, mininterval=2
     ) as bar:

@@ -350,9 +350,8 @@ def param_changes(before: Mapping[str, object], now: Mapping[str, object]) -> It
     old, new = _flat(before), _flat(now)
     for key in [*old, *(key for key in new if key not in old)]:
         if (key in old, old.get(key)) != (key in new, new.get(key)):
-            was, is_now = (
-                repr(values[key]) if key in values else "nothing" for values in (old, new)
-            )
+            was = repr(old[key]) if key in old else "nothing"
+            is_now = repr(new[key]) if key in new else "nothing"
             yield f"{key} was {was} and now is {is_now}"
 
 

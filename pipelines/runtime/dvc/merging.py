@@ -27,7 +27,7 @@ def resolve(root: Path) -> None:
         VSRError: the markers were staged or committed, so the index has lost those versions.
     """
     if versions := _versions(root, lockfile.LOCK):
-        base, ours, theirs = (lockfile.parse(text) if text else {} for text in versions)
+        base, ours, theirs = map(_entries, versions)
         changed = {name: entry for name, entry in ours.items() if entry != base.get(name)}
         lockfile.write(root, ours | theirs | changed)
         log.warning("merged the stages of both branches: run `git add %s`.", lockfile.LOCK)
@@ -36,6 +36,11 @@ def resolve(root: Path) -> None:
         targets = sorted({*first["targets"], *second["targets"]})
         atomic.write(root / CELLS, json.dumps({"targets": targets}).encode())  # the rest is derived
         log.warning("merged the targets of both branches: run `git add %s`.", CELLS)
+
+
+def _entries(text: str) -> lockfile.Entries:
+    """The stages in one version of dvc.lock, whose text is empty if that version lacks the file."""
+    return lockfile.parse(text) if text else {}
 
 
 def _versions(root: Path, file: Path) -> list[str]:

@@ -168,16 +168,23 @@ def check_push(root: Path, words: Sequence[str]) -> None:
 
 
 def repair_cache(repo: Repo, objects: Iterable[Any], stages: Iterable[PipelineStage]) -> set[Path]:
-    """Replace damaged `objects` of the cache by the stages' outputs; return those that are lost."""
+    """Replace damaged `objects` of the cache by the workspace's copies in the stages' outputs.
+
+    Returns:
+        The workspace's files that are damaged or missing too.
+    """
     cache = Cache(repo, pull=False)
     damaged = {each.value for each in objects if each.name == "md5" and not cache.check(each.value)}
-    return {
-        path
-        for stage in (stages if damaged else ())
-        for output, whole in _outputs(stage).items()
-        for path, md5 in (cache.files(output, whole) or {output: whole}).items()
-        if md5 in damaged and not cache.add(path, md5)
-    }
+    if not damaged:
+        return set()
+    lost = set()
+    for stage in stages:
+        for output, output_md5 in _outputs(stage).items():
+            files = cache.files(output, output_md5) or {output: output_md5}
+            for path, md5 in files.items():
+                if md5 in damaged and not cache.add(path, md5):
+                    lost.add(path)
+    return lost
 
 
 def pull_results(root: Path) -> list[str]:

@@ -14,9 +14,11 @@ from pipelines.support.errors import unknown
 def downstream(graph: Graph, changed: set[str]) -> set[str]:
     """The changed stages and all that depend on them."""
     outdated = set(changed)
-    while dependents := {stage for stage, needs in graph.items() if needs & outdated} - outdated:
+    while True:
+        dependents = {stage for stage, needs in graph.items() if needs & outdated}
+        if dependents <= outdated:
+            return outdated
         outdated |= dependents
-    return outdated
 
 
 def stages_by_method(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
@@ -24,21 +26,22 @@ def stages_by_method(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[st
 
     A method that appears in `suites` gets only the test stages of those suites.
     """
-    listed = {method for suite in suites for method in suite.methods}
-    cells = {
-        cell
-        for suite in suites
-        for cell in product(suite.methods, suite.corpora, suite.degradations)
-    }
-    # Measure stages are named by method and corpus only.
-    wanted = cells | {cell[:2] for cell in cells}
+    listed: set[str] = set()
+    shown: set[tuple[str, ...]] = set()
+    for suite in suites:
+        listed.update(suite.methods)
+        for method, corpus, degradation in product(
+            suite.methods, suite.corpora, suite.degradations
+        ):
+            shown.add((method, corpus, degradation))
+            shown.add((method, corpus))  # the name of a `measure` stage has no degradation
     methods: dict[str, list[str]] = {}
     for stage in graph:
-        group, (method, *pair) = kind(stage), keys(stage)
-        tests = group.startswith(("restore", "score", "measure"))
-        if group.startswith(("train", "adopt")) or (
-            tests and (method not in listed or (method, *pair) in wanted)
-        ):
+        method, *pair = keys(stage)
+        creates = kind(stage).startswith(("train", "adopt"))
+        tests = kind(stage).startswith(("restore", "score", "measure"))
+        is_shown = method not in listed or (method, *pair) in shown
+        if creates or (tests and is_shown):
             methods.setdefault(method, []).append(stage)
     return methods
 
@@ -46,7 +49,9 @@ def stages_by_method(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[st
 def upstream(graph: Graph, methods: Mapping[str, list[str]], targets: Iterable[str]) -> set[str]:
     """The stages of the targets with all their dependencies."""
     needed: set[str] = set()
-    queue = [stage for target in targets for stage in _stages_of(graph, methods, target)]
+    queue = []
+    for target in targets:
+        queue += _stages_of(graph, methods, target)
     while queue:
         stage = queue.pop()
         if stage not in needed:

@@ -121,11 +121,10 @@ class _Queue:
 
     def _upload_runs(self, repo: Repo, stages: Sequence[PipelineStage]) -> None:
         """Upload the entries of the run cache by which a clone without dvc.lock finds the stages."""
-        wanted = {
-            frozenset((out.def_path, out.hash_info.value) for out in stage.outs)
-            for stage in stages
-            if stage.outs
-        }
+        wanted: set[_Outputs] = set()
+        for stage in stages:
+            if stage.outs:
+                wanted.add(frozenset((out.def_path, out.hash_info.value) for out in stage.outs))
         store = repo.cloud.get_remote_odb(hash_name="md5-dos2unix")  # where DVC keeps `runs`
         if store.fs.protocol in ("http", "https"):  # DVC reads no run cache from there
             return
@@ -190,8 +189,9 @@ def _send(cache: Any, store: Any, md5s: list[str]) -> None:
     if not md5s:
         return
     errors: list[BaseException] = []
+    paths = [cache.oid_to_path(md5) for md5 in md5s]
     store.add(
-        [cache.oid_to_path(md5) for md5 in md5s],
+        paths,
         cache.fs,
         md5s,
         check_exists=False,

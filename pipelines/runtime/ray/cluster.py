@@ -9,7 +9,14 @@ import socket
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, chdir, contextmanager, nullcontext, suppress
+from contextlib import (
+    AbstractContextManager,
+    ExitStack,
+    chdir,
+    contextmanager,
+    nullcontext,
+    suppress,
+)
 from pathlib import Path
 from types import FrameType
 from typing import Any
@@ -67,7 +74,10 @@ def connect() -> Iterator[None]:
         if local or FORK_SERVER in os.environ and not settings.SEND_CODE.get()
         else {"runtime_env": _code()}
     )
-    with on_loopback() if local else nullcontext(), forked_workers() if local else nullcontext():
+    with ExitStack() as stack:
+        if local:
+            stack.enter_context(on_loopback())
+            stack.enter_context(forked_workers())
         _init(
             {
                 "address": address,
@@ -245,12 +255,13 @@ def _has_node_here(port: str) -> bool:
 
     Ray finds a driver's node among the processes too. The host may have several names.
     """
-    return any(
-        argument.startswith("--gcs-address=") and argument.endswith(f":{port}")
-        for process in psutil.process_iter(["name", "cmdline"])
-        if process.info["name"] == "raylet"
-        for argument in process.info["cmdline"] or ()
-    )
+    for process in psutil.process_iter(["name", "cmdline"]):
+        if process.info["name"] != "raylet":
+            continue
+        for argument in process.info["cmdline"] or ():
+            if argument.startswith("--gcs-address=") and argument.endswith(f":{port}"):
+                return True
+    return False
 
 
 def gpu_share() -> float:

@@ -75,7 +75,10 @@ def wait_for(count: int) -> None:
 def _wait(count: int, seconds: int) -> None:
     began, reminder = time.monotonic(), 0.0
     with reserve_gpus(count):
-        while (joined := present()) < count and (waited := time.monotonic() - began) < seconds:
+        while (joined := present()) < count:
+            waited = time.monotonic() - began
+            if waited >= seconds:
+                break
             if waited >= reminder:
                 log.warning(
                     f"waiting for nodes with GPUs: the cluster has {joined} of {count}, "
@@ -102,8 +105,12 @@ def reserve_gpus(count: int) -> Iterator[Callable[[], int]]:
     keep paid nodes running after a kill, and would replace the request of a parallel stage.
     """
     groups = [placement_group([{"GPU": 1}]) for _ in range(count)]
+
+    def count_reserved() -> int:
+        return sum(placement_group_table(group)["state"] == "CREATED" for group in groups)
+
     try:
-        yield lambda: sum(placement_group_table(group)["state"] == "CREATED" for group in groups)
+        yield count_reserved
     finally:
         for group in groups:
             remove_placement_group(group)

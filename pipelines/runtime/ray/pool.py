@@ -120,9 +120,10 @@ def run(
     cores = cores_per_worker(size) if native and not gpus else 1
     if ledger.is_trial():  # it times the clips of one worker
         size = cores = 1
-    with Progress(
-        label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None
-    ) as progress:
+    frames = None
+    if lengths:
+        frames = sum(lengths[clip] for clip in jobs)
+    with Progress(label, len(jobs), frames) as progress:
         pool = Pool(jobs, factory, sink, progress, size, gpus, cores, lengths or {}, direct)
         while pool.running or pool.waiting:
             pool.step(1.0)

@@ -77,7 +77,9 @@ class Workers:
             share = max(int(node.get("CPU", 0)) for node in _alive()) // count // stages
         cpus = settings.TRAIN_CPUS.get() or max(1, share)
         workers = Workers(count, cpus, gpu, bool(settings.TRAIN_SHARDED.get()))
-        if (room := workers.room()) < (1 if wanted else count):  # Ray would wait for more nodes
+        room = workers.room()
+        needed = 1 if wanted else count
+        if room < needed:  # Ray would wait for more nodes
             raise VSRError(
                 f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU "
                 f"each, but the cluster has room for {room}: lower VSR_TRAIN_WORKERS or "
@@ -193,12 +195,9 @@ def cores_per_worker(workers: int) -> int:
     """
     nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
     busy = sum(nodes) - int(ray.available_resources().get("CPU", 0))
-    within_share = range(sum(nodes) // parallel_stages() // workers, 1, -1)
-    return next(
-        (
-            cores
-            for cores in within_share
-            if sum(max(0, node - busy) // cores for node in nodes) >= workers
-        ),
-        1,
-    )
+    share = sum(nodes) // parallel_stages() // workers
+    for cores in range(share, 1, -1):
+        fitting = sum(max(0, node - busy) // cores for node in nodes)
+        if fitting >= workers:
+            return cores
+    return 1

@@ -164,9 +164,9 @@ class _Writers:
     def __init__(self, stores: _Stores, folder: Path, clip: str) -> None:
         self.finished: list[str] = []
         self._stores = stores
-        self._named = {
-            column for columns in stores.columns.values() if columns for column in columns
-        }
+        self._named: set[str] = set()
+        for columns in stores.columns.values():
+            self._named.update(columns or ())
         self._writers = {
             name: ClipWriter(folder / name, clip, stores.scales, compress=stores.compress)
             for name in stores.columns
@@ -182,11 +182,8 @@ class _Writers:
             return 0
         for frame in part:
             for name, columns in self._stores.columns.items():
-                own = {
-                    key: array
-                    for key, array in frame.items()
-                    if (key in columns if columns else key not in self._named)
-                }
+                keys = columns or frame.keys() - self._named
+                own = {key: array for key, array in frame.items() if key in keys}
                 if own:
                     self._writers[name].append(own)
         return len(part)

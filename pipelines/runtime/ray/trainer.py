@@ -359,9 +359,8 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
     if state is not None and rank == 0:
         say(f"resuming at step {state['step']}/{schedule.iterations}")
     # Reserved here, because the driver's reservations could take the GPUs meant for these workers.
-    with gpus.reserve_gpus(
-        workers.count - world if config["grows"] and rank == 0 else 0
-    ) as reserved:
+    lacking_gpus = workers.count - world if config["grows"] and rank == 0 else 0
+    with gpus.reserve_gpus(lacking_gpus) as reserved:
         fit(
             task,
             schedule,

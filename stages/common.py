@@ -14,7 +14,7 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.runtime.dvc import hook, integrity, lineage, unrecorded
-from pipelines.support import checkout, logs
+from pipelines.support import checkout, logs, status
 from pipelines.support.cpu import freeze_objects
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
@@ -51,6 +51,7 @@ def main(
     with ExitStack() as stack:
         with translate_errors():
             parsed = parser.parse_args()
+            status.listen_to_request()
             root = params.workspace()
             file = logs.file_of(
                 os.environ.get("DVC_STAGE", Path(sys.argv[0]).stem).rpartition(":")[2]
@@ -94,7 +95,7 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     lineage.start_work(stage)
     if unrecorded.restore(stage):
         end(stage)
-        print(f"{name} had already finished: its outputs are only recorded")
+        print("reused the outputs of its last run, which had ended before DVC recorded them")
         raise SystemExit(0)
     return stage, loaded
 

@@ -9,6 +9,7 @@ from typing import Protocol
 import numpy as np
 
 from pipelines.monitoring import COLLAPSE, Images, Metrics, Points, score_name
+from pipelines.support import status
 
 _INTERVAL = 5.0
 """Seconds between progress lines."""
@@ -150,7 +151,11 @@ class TrainingLog:
             samples = "" if self._batch is None else f"  {self._batch * speed:.1f} samples/s"
             waiting = self._all_waited / self._seconds
             pace += f"{samples}  {waiting:.0%} waiting  {metrics['gpu_memory']:.1f} GB"
-        return (
+        line = (
             f"step {step}/{self._iterations}  loss {metrics['loss']:.5f}  {values}  {pace}  "
             f"{left // 60}:{left % 60:02d} left"
         )
+        facts = status.Status(
+            done=step / self._iterations, seconds_left=left, stepping=self._iterations / speed
+        )
+        return status.attach(line, facts)

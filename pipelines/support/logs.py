@@ -15,7 +15,7 @@ from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppres
 from pathlib import Path
 from typing import Any, TextIO, cast
 
-from pipelines.support import settings
+from pipelines.support import settings, status
 from pipelines.support.atomic import file_name
 
 _PACKAGES = (__name__.removesuffix(".support.logs"), "stages")
@@ -67,7 +67,7 @@ class _Tee:
     def write(self, text: str) -> int:
         written = self._stream.write(text)
         if "\x1b" not in text:
-            _append(self._path, text)
+            _append(self._path, status.strip(text))
         return written
 
     def __getattr__(self, name: str) -> Any:

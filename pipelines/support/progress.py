@@ -14,6 +14,8 @@ from rich.console import Console
 from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as Bar
 
+from pipelines.support import status
+
 Item = TypeVar("Item")
 
 _INTERVAL = 5.0
@@ -111,26 +113,37 @@ class Progress:
         of_all = f"/{self._total}" if self._total else ""
         return f"{self._done}/{self._clips} clips, {self._frames}{of_all} frames"
 
-    def _left(self) -> str:
-        """The remaining time at the average speed so far, as text; empty if unknown."""
+    def _seconds_left(self) -> float | None:
+        """The remaining time at the average speed so far; None if unknown."""
         new_frames = self._frames - self._earlier
         if not self._total or not 0 < new_frames < self._total - self._earlier:
-            return ""
+            return None
         elapsed = time.monotonic() - self._start
-        return f"{format_clock(elapsed * (self._total - self._frames) / new_frames)} left"
+        return elapsed * (self._total - self._frames) / new_frames
+
+    def _left(self) -> str:
+        """The remaining time as text; empty if unknown."""
+        seconds = self._seconds_left()
+        return "" if seconds is None else f"{format_clock(seconds)} left"
 
     def _print_regularly(self) -> None:
         while not self._ended.wait(max(_INTERVAL, (time.monotonic() - self._start) / 20)):
             self._print()
 
     def _print(self) -> None:
-        left = self._left()
-        print(
-            f"{self._label}: {self._counts()}, {time.monotonic() - self._start:.0f} "
-            f"s{left and f'  {left}'}",
-            file=sys.stderr,
-            flush=True,
+        seconds = time.monotonic() - self._start
+        line = f"{self._label}: {self._counts()}, {seconds:.0f} s"
+        if left := self._left():
+            line += f"  {left}"
+        summary = f"{self._done}/{self._clips} clips, {self._frames} frames"
+        if self._frames and round(seconds):
+            summary += f", {self._frames / seconds:.1f} frames/s"
+        facts = status.Status(
+            done=self._done / max(1, self._clips),
+            seconds_left=self._seconds_left(),
+            summary=summary,
         )
+        print(status.attach(line, facts), file=sys.stderr, flush=True)
 
 
 def made(frames: int) -> None:

@@ -1,8 +1,8 @@
 """The progress display of `vsr repro`: a live table on a terminal, plain lines elsewhere.
 
-Stages report progress in the lines that they print (`support/progress.py`,
-`monitoring/progress.py`). The display shows the latest progress line of each running stage, and a
-stage's final line as its result. All other lines are passed through.
+Stages attach their progress as data to the lines that report it (`support/status.py`). The display
+shows the latest such line of each running stage, and a stage's final line as its result. All other
+lines are passed through.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from rich.table import Table
 from rich.text import Text
 
 from pipelines.runtime.dvc.plan import Graph, Times, duration, format_duration
+from pipelines.support import status
 from pipelines.support.progress import format_clock
 
 SUMMARY_SECONDS = 60.0
@@ -30,15 +31,8 @@ SUMMARY_SECONDS = 60.0
 CACHED = " is cached - skipping run"
 """DVC's message when it restores a stage from its run cache. Such a run is not timed."""
 _ERROR = "error: "
-_PROGRESS = re.compile(r"(?:^|: )(?:step )?(\d+)/(\d+)(?: clips,|  loss)")
-_PACE = re.compile(r"step \d+/(\d+)  loss .* ([\d.]+) steps/s")
-_TIME_LEFT = re.compile(r"  (\d+):(\d\d) left$")
-
-
-def progress_of(line: str) -> float | None:
-    """Parse a stage's output line for its progress from 0 to 1; None if it reports none."""
-    match = _PROGRESS.search(line)
-    return int(match[1]) / max(1, int(match[2])) if match else None
+_REUSED = "reused "
+"""How a stage begins the line that says that it took finished work instead of computing."""
 
 
 @dataclass
@@ -49,7 +43,8 @@ class RunningStage:
         began: when it started.
         progress: from 0 to 1, if known.
         ends: when it ends by its own estimate.
-        last_line: the last line that it printed.
+        last_line: the last line that it printed, or that line's summary.
+        is_progress: whether that line only reports progress.
         reused: whether it took finished work, so that its time says nothing about the next run.
         stepping: the seconds of all steps of a training, at its last speed.
         error: the last error that it reported, which names its log.
@@ -59,22 +54,25 @@ class RunningStage:
     progress: float | None = None
     ends: float | None = None
     last_line: str = ""
+    is_progress: bool = False
     reused: bool = False
     stepping: float | None = None
     error: str = ""
 
     def update(self, line: str, now: float) -> None:
         """Record an output line, and the progress and remaining time that it reports, if any."""
-        self.last_line = line
-        self.reused |= line.startswith("reused ")
-        if line.startswith(_ERROR):
-            self.error = line.removeprefix(_ERROR)
-        if (progress := progress_of(line)) is not None:
-            self.progress = progress
-        if (pace := _PACE.search(line)) and float(pace[2]):
-            self.stepping = int(pace[1]) / float(pace[2])
-        if left := _TIME_LEFT.search(line):
-            self.ends = now + 60 * int(left[1]) + int(left[2])
+        text, reported = status.detach(line)
+        self.last_line = text
+        self.is_progress = reported is not None
+        self.reused |= text.startswith(_REUSED)
+        if text.startswith(_ERROR):
+            self.error = text.removeprefix(_ERROR)
+        if reported is None:
+            return
+        self.last_line = reported.summary or text
+        self.progress = reported.done
+        self.stepping = reported.stepping or self.stepping
+        self.ends = None if reported.seconds_left is None else now + reported.seconds_left
 
     def remaining(self, now: float, expected: float | None) -> float | None:
         """Estimate the seconds left, or return None if nothing is known.
@@ -182,9 +180,9 @@ class LineDisplay:
 
         The line was held back because it might have been the stage's final line, its result.
         """
-        line = self._running[stage].last_line
-        if line and progress_of(line) is None:
-            self._print(f"[{stage}] {line}")
+        row = self._running[stage]
+        if row.last_line and not row.is_progress:
+            self._print(f"[{stage}] {row.last_line}")
 
     def _show_start(self, stage: str) -> None:
         """Only a live table shows that a stage has started."""
@@ -316,21 +314,9 @@ def display(graph: Graph, todo: set[str], times: Times, jobs: int) -> LineDispla
     )
 
 
-_CLIPS = re.compile(r"(\d+/\d+ clips), (\d+)(?:/\d+)? frames, (\d+) s(?:  [\d:]+ left)?$")
-
-
 def _shorten(stage: str, line: str) -> str:
-    """Shorten a stage's output line for display.
-
-    Drops a label that repeats the stage's name, and shows frames per second instead of seconds.
-    """
+    """Drop the label of a stage's output line if it only repeats the stage's name."""
     label, colon, rest = line.partition(": ")
     parts = re.split(r"[@_-]", stage)
     text = rest if colon and set(re.split(r"[ _]", label)) <= set(parts) else line
-    progress = _CLIPS.search(text)
-    if progress:
-        clips, frames, seconds = progress[1], int(progress[2]), int(progress[3])
-        return f"{clips}, {frames} frames" + (
-            f", {frames / seconds:.1f} frames/s" if frames and seconds else ""
-        )
     return " ".join(text.split())

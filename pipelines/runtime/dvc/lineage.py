@@ -217,7 +217,8 @@ def start_work(begun: Stage) -> None:
     cleaning up in the folder, this waits for it.
     """
     path = begun.work / STAGE_FILE
-    if StageName(begun.name).trains and not path.exists():
+    # The experiments of a sweep share the folders and the stage's name, and differ in their inputs.
+    if StageName(begun.name).trains and not path.exists() and not experiments.is_copy(begun.root):
         with suppress(OSError):  # parallel stages remove their folders
             if any(stage_of(other) == begun.name for other in begun.work.parent.iterdir()):
                 log.warning(

@@ -189,7 +189,10 @@ def repro(
         elif not os.environ.get("RAY_ADDRESS"):
             stack.enter_context(_cluster(todo))
         jobs = jobs or _room(loaded, todo)
-        environment = _environment(jobs) | {settings.REFRESHED.name: str(root)}
+        environment = _environment(jobs) | {
+            settings.REFRESHED.name: str(root),
+            settings.STATUS.name: "1",
+        }
 
         def reproduce(stage: str) -> int:
             # A stage before it may have run again, and given the bytes that the remote knows.

@@ -74,7 +74,7 @@ def keep(stage: Stage) -> None:
         deps=stage.hashes,
         outs=lineage.output_hashes(stage),
         forced=settings.FORCED.get(),
-        in_copy=experiments.original(stage.root) != stage.root,
+        in_copy=experiments.is_copy(stage.root),
     )
     is_small = sum(map(_size, stage.outs)) <= LARGE_BYTES
     if is_small or StageName(stage.name).trains:

@@ -59,21 +59,16 @@ def connect() -> Iterator[None]:
     address = os.environ.get("RAY_ADDRESS")
     preflight()
     # "local" always starts a new cluster, even if another one is running on this machine.
-    local = (
-        {}
-        if address
-        else {
+    local: dict[str, Any] = {}
+    if not address:
+        local = {
             "address": "local",
             "num_cpus": cores(),
             "include_dashboard": False,
             "labels": {gpus.LOCAL: "1"},
         }
-    )
-    code = (
-        {}
-        if local or FORK_SERVER in os.environ and not settings.SEND_CODE.get()
-        else {"runtime_env": _code()}
-    )
+    workers_have_code = bool(local) or (FORK_SERVER in os.environ and not settings.SEND_CODE.get())
+    code = {} if workers_have_code else {"runtime_env": _code()}
     with ExitStack() as stack:
         if local:
             stack.enter_context(on_loopback())

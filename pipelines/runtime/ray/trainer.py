@@ -57,7 +57,7 @@ from pipelines.runtime.resources import cores
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 from pipelines.runtime.trial import ledger
-from pipelines.support import numerics, settings
+from pipelines.support import numerics, settings, status
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.loop import Task, fit
@@ -89,6 +89,7 @@ class _Config(TypedDict):
     checkpoint_every: int
     grows: bool
     log: Path
+    wants_status: bool
     ledger: Path | None
     checkpoint: Path
 
@@ -162,6 +163,7 @@ def run(
         "checkpoint_every": settings.CHECKPOINT_SECONDS.get(),
         "grows": workers.gpu and bool(gpus.wanted()) and not here,
         "log": folder / _LOG,
+        "wants_status": status.is_wanted,
         "ledger": ledger.own_file(),
         "checkpoint": checkpoint,
     }
@@ -300,6 +302,7 @@ def _work(loop_config: dict[str, object]) -> None:
     """The function of each Ray Train worker."""
     config = cast(_Config, loop_config)
     config["driver"].join()
+    status.is_wanted = config["wants_status"]
     context = ray.train.get_context()
     device = ray.train.torch.get_device() if config["workers"].gpu else "cpu"
     _train(config, context.get_world_rank(), context.get_world_size(), device)

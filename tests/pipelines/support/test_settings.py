@@ -23,6 +23,7 @@ PUBLIC = DECLARED - {
     "VSR_FORCED",
     "VSR_SEND_CODE",
     "VSR_TRIAL",
+    "VSR_STATUS",
 }
 OF_SCRIPTS = {
     f"VSR_{name}"

@@ -20,8 +20,9 @@ from rich.console import Console
 
 from pipelines.monitoring.progress import TrainingLog
 from pipelines.runtime.dvc import plan, repro
-from pipelines.runtime.dvc.display import LineDisplay, RunningStage, TableDisplay, progress_of
+from pipelines.runtime.dvc.display import LineDisplay, RunningStage, TableDisplay
 from pipelines.runtime.dvc.plan import Times, duration, format_duration, summary
+from pipelines.support import logs, status
 from pipelines.support.progress import Progress
 
 TRAIN, RESTORE, SCORE = (
@@ -48,27 +49,41 @@ class Clock:
         return self.now
 
 
+@pytest.fixture(autouse=True)
+def with_statuses(monkeypatch):
+    monkeypatch.setattr(status, "is_wanted", True)
+
+
+def step(number, seconds_left):
+    """The progress line of a training of 600 steps."""
+    left = f"{seconds_left // 60}:{seconds_left % 60:02} left"
+    line = f"step {number}/600  loss 0.01234  psnr 26.861  2.1 steps/s  {left}"
+    return status.attach(line, status.Status(number / 600, seconds_left))
+
+
+def clips_done(count):
+    summary = f"{count}/4 clips, {20 * count} frames, 0.7 frames/s"
+    return status.attach(f"{LABEL}: {count}/4 clips", status.Status(count / 4, summary=summary))
+
+
 def play(display: LineDisplay, clock: Clock) -> None:
     """Simulate a run: one stage trains for two hours, one scores, one fails."""
     display.start(TRAIN)
     for minute in range(1, 121):
         clock.now += 60
-        display.line(
-            TRAIN,
-            f"step {minute * 5}/600  loss 0.01234  psnr 26.861  2.1 steps/s  {120 - minute}:00 left",
-        )
+        display.line(TRAIN, step(minute * 5, 60 * (120 - minute)))
         display.tick()
         if minute == 60:
             display.line(
                 TRAIN,
                 "warning: at step 300 a deformable convolution samples 60 pixels away on average.",
             )
-            display.line(TRAIN, "step 301/600  loss 0.01234  psnr 26.861  2.1 steps/s  59:48 left")
+            display.line(TRAIN, step(301, 3588))
     display.end(TRAIN, True)
     display.start(SCORE)
     for clips in range(5):
         clock.now += 5
-        display.line(SCORE, f"{LABEL}: {clips}/4 clips, {20 * clips} frames, {5 * clips} s")
+        display.line(SCORE, clips_done(clips))
         display.tick()
     display.line(SCORE, f"{LABEL}: skipped consistency, needs a recipe that keeps all frames")
     display.line(SCORE, f"{LABEL}: PSNR 28.56 dB, SSIM 0.8312 (y, 4 clips)")
@@ -78,31 +93,23 @@ def play(display: LineDisplay, clock: Clock) -> None:
     display.end("report", False)
 
 
-def test_progress_lines_are_recognised(capsys: pytest.CaptureFixture[str]) -> None:
-    said: list[str] = []
-    log = TrainingLog(8, said.append)
-    log.validated(2, {"psnr": 26.9}, {})
-    log.log(8, {"loss": 0.5, "waiting": 0.0})
-    assert [progress_of(line) for line in said] == [1.0]
+def test_progress_arrives_as_data_and_stays_out_of_the_log(tmp_path, capsys):
+    with logs.copy_output(tmp_path / "log"):
+        TrainingLog(8, print).log(8, {"loss": 0.5, "waiting": 0.0})
+        with Progress("degrade holidays bi_x4: a clip", 4) as progress:
+            progress.clip()
+    printed = capsys.readouterr()
+    (training, of_training), (clips, of_clips) = map(status.detach, printed)
+    assert (of_training.done, of_training.seconds_left) == (1, 0) and of_training.stepping > 0
+    assert (of_clips.done, of_clips.summary) == (0.25, "1/4 clips, 0 frames")
+    assert (tmp_path / "log").read_text() == f"{training}\n{clips}\n"
+    assert status.detach("error: 3/4 clips, and no data") == ("error: 3/4 clips, and no data", None)
+
+
+def test_a_stage_knows_its_own_time_best():
     row = RunningStage(0)
-    row.update(
-        "step 301/600  loss 0.01234  psnr 26.861  2.1 steps/s  9:48 left", 10
-    )  # resumed at step 300
-    assert (row.remaining(10, None), row.remaining(70, None), row.remaining(1000, None)) == (
-        588,
-        528,
-        0,
-    )
-    with Progress("degrade holidays bi_x4: a clip", 4) as progress:
-        progress.clip()
-    assert progress_of(capsys.readouterr().err.strip()) == 0.25
-    for other in (
-        "resuming at step 20/200",
-        "score a b: PSNR 1/2 dB",
-        "error: 3/4 clips failed",
-        "",
-    ):
-        assert progress_of(other) is None
+    row.update(step(301, 588), 10)  # resumed at step 300
+    assert [row.remaining(now, None) for now in (10, 70, 1000)] == [588, 528, 0]
 
 
 def test_plain_output_has_a_line_per_finished_stage_and_minute(tmp_path: Path) -> None:
@@ -209,9 +216,7 @@ def test_names_are_whole_in_the_table_of_a_terminal(tmp_path: Path, width: int) 
         display.start(RESTORE)
         clock.now += 30
         display.tick()
-        display.line(
-            RESTORE, f"{RESTORE.replace('@', ' ').replace('-', ' ')}: 1/4 clips, 20 frames, 30 s"
-        )
+        display.line(RESTORE, clips_done(1))
         display.tick()
     lines = re.split(r"\r?\n|\r", re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", out.getvalue()))
     table = [line.rstrip() for line in lines]
@@ -301,8 +306,10 @@ def test_the_summary_has_stages_methods_and_time(tmp_path: Path) -> None:
 
 ONE = "stages: {make: {cmd: 'python work.py', deps: [work.py], outs: [made]}}\n"
 WORK = """
-print("make: 1/2 clips, 20 frames, 2 s")
-print("make: 2/2 clips, 40 frames, 4 s")
+from pipelines.support import status
+status.listen_to_request()
+facts = status.Status(1.0, summary="2/2 clips, 40 frames, 10.0 frames/s")
+print(status.attach("make: 2/2 clips, 40 frames, 4 s", facts))
 open("made", "w").write("made")
 """
 RUN = """

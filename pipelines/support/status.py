@@ -1,0 +1,64 @@
+"""A stage's progress as data, for the display of `vsr repro`.
+
+`vsr repro` reads only the output of a stage's process. So a line that reports progress carries the
+same facts as JSON, behind a control character. Stages add it only if `vsr repro` asks for it, and
+their logs leave it out.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from dataclasses import asdict, dataclass
+
+from pipelines.support import settings
+
+_MARK = "\x02"
+_ATTACHED = re.compile(f"{_MARK}[^\n]*")
+
+is_wanted = False
+"""Whether this process attaches a status to its lines. Ray's workers take it from their driver."""
+
+
+@dataclass(frozen=True)
+class Status:
+    """The facts of a progress line.
+
+    Args:
+        done: the finished share of the work, from 0 to 1.
+        seconds_left: the stage's own estimate, if it has one.
+        stepping: the seconds of all steps of a training, at its current speed.
+        summary: a shorter text to show instead of the line.
+    """
+
+    done: float
+    seconds_left: float | None = None
+    stepping: float | None = None
+    summary: str | None = None
+
+
+def listen_to_request() -> None:
+    """Attach statuses from now on if `vsr repro` asks. Programs that this one starts attach none."""
+    global is_wanted
+    is_wanted = settings.STATUS.get()
+    os.environ.pop(settings.STATUS.name, None)
+
+
+def attach(line: str, status: Status) -> str:
+    """Return the line to print: with its status if that `is_wanted`, otherwise as it is."""
+    return f"{line}{_MARK}{json.dumps(asdict(status))}" if is_wanted else line
+
+
+def detach(line: str) -> tuple[str, Status | None]:
+    """Split a printed line into its text and its status, if it has one."""
+    text, _, data = line.partition(_MARK)
+    try:
+        return text, Status(**json.loads(data))
+    except (ValueError, TypeError):  # it has none, or another thread printed into it
+        return strip(line), None
+
+
+def strip(text: str) -> str:
+    """Remove the statuses from any number of lines."""
+    return _ATTACHED.sub("", text)

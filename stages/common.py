@@ -92,6 +92,7 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
             f"{name}: {' and '.join(edited)} changed while the stage was starting: run it again."
         )
     integrity.check_inputs(ROOT, stage.inputs)
+    unrecorded.free_recorded(ROOT)  # a plain `dvc repro` would keep them all until it ends
     lineage.start_work(stage)
     if unrecorded.restore(stage):
         end(stage)

@@ -53,6 +53,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.progress": "messages",
     "pipelines.support.settings": "says where the work runs and which inputs are refused",
     "pipelines.support.spelling": "messages",
+    "pipelines.support.status": "messages",
     "pipelines.support.system": "names the operating system",
     "stages.common": "starts and ends a stage",
 }

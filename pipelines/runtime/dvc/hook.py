@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import os
 import re
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -65,10 +66,11 @@ def guard_results(root: Path, words: Sequence[str]) -> None:
 
                 dvc_command.write_atomically()
     _settle(root)
-    atexit.register(_settle, root)
+    atexit.register(_settle, root, began=time.time())
 
 
-def _settle(root: Path) -> None:
+def _settle(root: Path, began: float | None = None) -> None:
+    """At the end of a command, pass the Unix time at which it `began`."""
     from dvc.exceptions import DvcException
 
     from pipelines.runtime.dvc import unrecorded
@@ -76,6 +78,8 @@ def _settle(root: Path) -> None:
     with suppress(DvcException, VSRError, OSError):
         dvc_lock.repair(root)
         unrecorded.settle(root)
+        if began is not None:
+            unrecorded.announce(root, began)
 
 
 def guard_transfers(root: Path, words: Sequence[str]) -> None:

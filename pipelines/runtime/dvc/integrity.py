@@ -175,7 +175,7 @@ def verify(root: Path) -> tuple[int, dict[Path, str]]:
     objects = {stored.path(md5): md5 for md5 in stored.all()}
     for file in _with_progress("cache", objects):
         stored.check(objects[file])
-    stage_of_file = {}
+    stage_of_file: dict[Path, str] = {}
     for stage, output, _ in _outputs(root):
         stage_of_file |= dict.fromkeys(_files_of(output), stage)
     was_cached = set(objects.values())

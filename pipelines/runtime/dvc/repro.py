@@ -211,6 +211,7 @@ def repro(
                 upload(stage)
             return status
 
+        began = time.time()
         with dvc_lock.announcing_others(root), display(graph, everything, times, jobs) as shown:
             failed, skipped = _run(graph, todo, jobs, reproduce, shown)
             if reported:
@@ -220,7 +221,9 @@ def repro(
             print(f"skipped, as it depends on a failed stage: {stage}")
         # Last, and with the reason: other stages' lines have scrolled the error away.
         for stage in sorted(failed):
-            print(f"failed: {stage}\n  {shown.failures[stage]}")
+            print(f"failed: {stage}\n  {shown.failures[stage]}", flush=True)
+        if failed:
+            unrecorded.announce(root, began)
     return not failed
 
 

@@ -4,10 +4,13 @@ After a stage's process has ended, DVC copies the outputs into its cache and wri
 full disk or a signal stops it, the next `dvc repro` deletes the outputs and runs the stage again.
 So the work folder outlives the stage:
 
-1. `keep` writes a receipt with the outputs' hashes into the work folder, and adds hard links to
-   the outputs. The rest of the folder, such as checkpoints, is deleted.
-2. `settle` runs before and after DVC. It deletes the folders whose receipt DVC has recorded.
+1. `keep` writes a receipt with the outputs' hashes into the work folder.
+2. `settle` runs before and after DVC. It deletes the folders whose receipt DVC has recorded, and
+   gives each of the others hard links to its outputs.
 3. If DVC runs the stage again, `restore` puts the outputs back, and nothing is computed.
+
+`keep` makes no links itself, because DVC replaces an output that has a second link: by a fresh
+copy, or by a link to its cache, which would then share any damage.
 """
 
 from __future__ import annotations
@@ -28,16 +31,8 @@ from pipelines.runtime.dvc.cache import Cache
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.support import atomic, settings
-from pipelines.support.digests import files_below
 
 log = logging.getLogger(__name__)
-
-LARGE_BYTES = 2**28
-"""Larger outputs are linked only by `settle`, once DVC has failed to record them.
-
-DVC replaces an output that has a second link by a fresh copy, which would cost a large clip store
-time and disk space in every run. A training's weights are always linked at once.
-"""
 
 _RECEIPT = "ended.json"
 _OUTPUTS = "outputs"
@@ -67,7 +62,11 @@ class _Receipt:
 
 
 def keep(stage: Stage) -> None:
-    """Replace the contents of a finished stage's work folder by a receipt and its outputs."""
+    """Write the receipt of a finished stage, and delete the work that its outputs replace.
+
+    A training keeps its checkpoints. It can write its network again from them, even if the output
+    is deleted before `settle` sees it.
+    """
     receipt = _Receipt(
         stage=stage.name,
         params=_as_text(stage.params),
@@ -76,11 +75,9 @@ def keep(stage: Stage) -> None:
         forced=settings.FORCED.get(),
         in_copy=experiments.is_copy(stage.root),
     )
-    is_small = sum(map(_size, stage.outs)) <= LARGE_BYTES
-    if is_small or StageName(stage.name).trains:
-        _link_outputs(stage.root, stage.work, receipt)
     atomic.write(stage.work / _RECEIPT, json.dumps(asdict(receipt)).encode())
-    _empty(stage.work, but=(lineage.STAGE_FILE, _RECEIPT, _OUTPUTS))
+    if not StageName(stage.name).trains:
+        _empty(stage.work, but=(lineage.STAGE_FILE, _RECEIPT, _OUTPUTS))
 
 
 def restore(stage: Stage) -> bool:
@@ -89,7 +86,12 @@ def restore(stage: Stage) -> bool:
     `--force` discards them, unless that run was forced too: repeating a failed command resumes it.
     """
     receipt = _read_receipt(stage.work)
-    if receipt and _may_restore(stage, receipt):
+    if receipt is None:
+        return False
+    is_overruled = settings.FORCED.get() and not receipt.forced
+    if is_overruled or _is_recorded(stage.root, receipt):
+        _empty(stage.work, but=(lineage.STAGE_FILE, _RECEIPT))
+    elif (stage.work / _OUTPUTS).is_dir():
         for path in receipt.outs:
             _remove(stage.root / path)
             _link(stage.work / _OUTPUTS / path, stage.root / path)
@@ -98,16 +100,9 @@ def restore(stage: Stage) -> bool:
         log.warning("%s: the outputs of its last run were changed, and are made again.", stage.name)
         for path in receipt.outs:
             _remove(stage.root / path)
+        _remove(stage.work / _OUTPUTS)
     _remove(stage.work / _RECEIPT)
-    _remove(stage.work / _OUTPUTS)
     return False
-
-
-def _may_restore(stage: Stage, receipt: _Receipt) -> bool:
-    if settings.FORCED.get() and not receipt.forced:
-        return False
-    is_complete = all((stage.work / _OUTPUTS / path).exists() for path in receipt.outs)
-    return is_complete and not _is_recorded(stage.root, receipt)
 
 
 def settle(root: Path, stage: str | None = None) -> None:
@@ -118,19 +113,36 @@ def settle(root: Path, stage: str | None = None) -> None:
     Args:
         stage: the name of the only stage to look at; by default all.
     """
-    for work, receipt in _ended(root):
-        if stage not in (None, receipt.stage):
-            continue
+    free_recorded(root, stage)
+    for work, receipt in _ended(root, stage):
+        with suppress(OSError), lineage.idle(work) as is_idle:  # the outputs may be gone
+            if is_idle:
+                _remove_empty_runs(root)
+                if not receipt.in_copy:
+                    _link_outputs(root, work, receipt)
+
+
+def free_recorded(root: Path, stage: str | None = None) -> None:
+    """Delete the work folders whose outputs DVC has recorded: all, or those of one `stage`."""
+    for work, _ in _ended(root, stage):
         # After a failure the folder stays as it is, and the next call tries again.
         with suppress(OSError), lineage.idle(work) as is_idle:
-            if not is_idle:
-                continue
-            if _is_recorded(root, receipt):
+            receipt = _read_receipt(work)  # the stage may have started again meanwhile
+            if is_idle and receipt and _is_recorded(root, receipt):
                 _empty(work, but=(lineage.STAGE_FILE, _RECEIPT))  # a kill here leaves the receipt
                 shutil.rmtree(work)
-            elif not receipt.in_copy:
-                _link_outputs(root, work, receipt)
-                _remove_empty_runs(root)
+
+
+def announce(root: Path, since: float) -> None:
+    """After `settle`, name the stages that ended after the Unix time `since` and are not recorded."""
+    for work, receipt in _ended(root):
+        with suppress(OSError), lineage.idle(work) as is_idle:
+            if is_idle and (work / _RECEIPT).stat().st_mtime >= since:
+                log.warning(
+                    "%s has finished, but DVC has not recorded it. Its outputs are kept, and the "
+                    "same command will only record them.",
+                    receipt.stage,
+                )
 
 
 def awaits_recording(stage: Stage) -> bool:
@@ -139,10 +151,11 @@ def awaits_recording(stage: Stage) -> bool:
     return receipt is not None and not _is_recorded(stage.root, receipt)
 
 
-def _ended(root: Path) -> Iterator[tuple[Path, _Receipt]]:
-    """Yield each work folder that has a receipt, with the receipt."""
+def _ended(root: Path, stage: str | None = None) -> Iterator[tuple[Path, _Receipt]]:
+    """Yield each work folder that has a receipt, with the receipt: all, or those of one `stage`."""
     for file in sorted((root / lineage.WORK).glob(f"*/{_RECEIPT}")):
-        if receipt := _read_receipt(file.parent):
+        receipt = _read_receipt(file.parent)
+        if receipt and stage in (None, receipt.stage):
             yield file.parent, receipt
 
 
@@ -227,11 +240,6 @@ def _link(source: Path, target: Path) -> None:
         os.link(source.resolve(), target)
     except OSError:  # on another file system, or on one without hard links
         shutil.copy2(source, target)
-
-
-def _size(output: Path) -> int:
-    files = files_below(output) if output.is_dir() else [output]
-    return sum(file.stat().st_size for file in files)
 
 
 def _empty(folder: Path, but: tuple[str, ...]) -> None:

@@ -18,6 +18,7 @@ GRAPH = {
             "deps": ["footage"],
             "outs": ["data/clips", "data/empty", "data/note"],
         },
+        "train": {"cmd": "false", "deps": ["footage"], "outs": ["weights"]},
         "report": {"cmd": "false", "deps": ["footage"], "outs": [{"report": {"persist": True}}]},
     }
 }
@@ -59,18 +60,16 @@ def restores(root, stage):
     return unrecorded.restore(stage)
 
 
-@pytest.mark.parametrize("kind", ["small", "large", "without hard links"])
+@pytest.mark.parametrize("kind", ["with hard links", "without hard links"])
 def test_outputs_come_back_until_dvc_has_recorded_them(root, monkeypatch, kind):
     def refuse(*_):
         raise OSError(errno.EXDEV, "another disk")
 
-    if kind == "large":
-        monkeypatch.setattr(unrecorded, "LARGE_BYTES", 0)
     if kind == "without hard links":
         monkeypatch.setattr(os, "link", refuse)
     stage = finish(root)
     assert not (stage.work / "last.pt").exists()
-    assert (root / "data/note").stat().st_nlink == (2 if kind == "small" else 1)
+    assert (root / "data/note").stat().st_nlink == 1  # or DVC would replace it
     assert unrecorded.awaits_recording(stage)
     assert restores(root, stage) and restores(root, stage)
     assert (root / "data/clips/deep/a").read_text() == "frames" and (root / "data/empty").is_dir()
@@ -103,6 +102,20 @@ def test_force_computes_anew_unless_it_repeats_a_forced_run(root, monkeypatch):
     finish(root, "forced again")  # dvc.lock has the same inputs, and other outputs
     assert restores(root, stage)
     assert (root / "data/clips/deep/a").read_text() == "forced again"
+
+
+@pytest.mark.parametrize("forced", [False, True])
+def test_a_training_keeps_its_checkpoint_in_case_its_output_is_deleted(root, monkeypatch, forced):
+    stage = lineage.stage("train", root)
+    lineage.start_work(stage)
+    (stage.work / "final.pt").touch()
+    (root / "weights").write_text("weights")
+    unrecorded.keep(stage)
+    (root / "weights").unlink()
+    unrecorded.settle(root)
+    monkeypatch.setenv("VSR_FORCED", str(forced))
+    assert not unrecorded.restore(stage)
+    assert (stage.work / "final.pt").exists() != forced
 
 
 def test_an_output_that_was_edited_in_place_is_not_put_back(root, caplog):

@@ -19,6 +19,7 @@ NAMES = (
     "pool",
     "stages",
     "pipeline.overhead",
+    "pipeline.idle_plan",
     "pipeline.scaling",
     "pipeline.cores",
     "pipeline.own_inputs",

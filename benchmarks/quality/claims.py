@@ -23,7 +23,7 @@ from pipelines.params import controls
 from pipelines.report.analysis import claims, facts, overview, tables
 from pipelines.report.render import forest, formats
 from pipelines.report.render.claims import legend
-from pipelines.runtime.dvc import freshness
+from pipelines.runtime.reuse import freshness
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors

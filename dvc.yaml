@@ -41,7 +41,7 @@ plots: # for `dvc plots show` and `dvc plots diff`; the templates are in .dvc/pl
 stages:
   code:
     desc: fingerprints of the code of every stage, network and recipe, without comments and docstrings
-    cmd: python -m stages.preflight.code
+    cmd: python -m stages.preflight.code --release 0.9
     deps:
       - cells.json
       - models
@@ -63,6 +63,7 @@ stages:
       - params.yaml:
     deps:
       - recipes/methods.yaml
+      - data/code # it tries a user's code
 
   source:
     foreach: ${graph.source}
@@ -78,6 +79,21 @@ stages:
         - data/sources/${key}.json:
             persist: true
 
+  split:
+    foreach: ${graph.split}
+    do:
+      desc: the clips of ${key} that `hold_out` chooses
+      cmd: python -m stages.split --corpus ${key}
+      params:
+        - corpora.${key}
+      deps:
+        - ${item.source}
+        - data/code/stages/split.json
+      outs:
+        - splits/${key}.json: # git keeps it, and the stage reads its own earlier choice
+            cache: false
+            persist: true
+
   ingest:
     foreach: ${graph.ingest}
     do:
@@ -87,6 +103,7 @@ stages:
         - corpora.${key}
       deps:
         - ${item.source}
+        - ${item.splits}
         - data/code/stages/ingest.json
       outs:
         - data/hr/${key}
@@ -304,6 +321,7 @@ stages:
             - ${item.method}.${item.profile}
       deps:
         - data/code/networks/${item.method}.json
+        - data/code/profiles/${item.method}.${item.profile}.json
         - data/code/stages/adopt.json
       outs:
         - data/trained/${key}
@@ -383,7 +401,7 @@ stages:
       deps:
         - data/hr/${item.corpus}
         - data/trained/${item.method}
-        - data/code/stages/measure.json
+        - data/code/stages/${item.code}.json # with the method's own prior, if it has one
       outs: &measure_outs
         - results/${item.method}/${item.corpus}/_measured
 

@@ -247,7 +247,9 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     It has a row per method, corpus, degradation and protocol. The further columns are `frames`,
     every metric, and the cost where it was measured: `parameters`, `gmacs` and `seconds_per_frame`.
     Methods have no rows for the pairs that they do not apply to. If results are outdated, a warning
-    says so, and the column `outdated` has their reasons.
+    says so, and the column `outdated` has their reasons. A metric is NaN where a method has no value
+    on frames on which another has one. If another tool has restored only a part of the ground truth,
+    the column `partial` says so.
 
     Args:
         workspace: the workspace's folder; by default the one around the working directory.
@@ -256,17 +258,23 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Raises:
         VSRError: the workspace has no results, or one is damaged.
     """
-    from pipelines.runtime.dvc import freshness
+    from pipelines.results import on_same_frames
+    from pipelines.runtime.reuse import freshness
 
     folder = (params.workspace() if workspace is None else Path(workspace)) / "results"
     cells = freshness.load_results(folder.parent)
     if not cells:
         raise VSRError(f"{folder} has no results: run `dvc repro` or `dvc pull` in its workspace.")
-    if stale := sorted({cell.method for cell in cells if cell.outdated}):
-        log.warning("results of %s are outdated: run `vsr repro`.", ", ".join(stale))
+    cells = on_same_frames(cells)
+    stale = any(cell.outdated for cell in cells)
+    if stale:  # it warns only of those that a run would renew, and not of a former name's
+        freshness.without_outdated(cells, params.load(folder.parent / "params.yaml"))
+    any_partial = any(cell.partial for cell in cells)
     rows = []
     for cell in cells:
-        mark = {"outdated": cell.outdated} if stale else {}
+        mark: dict[str, object] = {"outdated": cell.outdated} if stale else {}
+        if any_partial:
+            mark["partial"] = cell.partial
         cost = cell.cost.model_dump(include={"parameters", "gmacs"}) if cell.cost else {}
         cost |= cell.timing.model_dump(include={"seconds_per_frame"}) if cell.timing else {}
         for protocol, scores in cell.protocols.items():

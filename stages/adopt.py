@@ -8,8 +8,9 @@ from functools import partial
 from pipelines import networks, params, weights
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.reuse import earlier
 from pipelines.support.errors import VSRError
-from pipelines.training import saved_network
+from pipelines.training import given_weights, saved_network
 from stages.common import begin, data, end, main
 
 
@@ -22,7 +23,7 @@ def run(arguments: Namespace) -> None:
     origin: dict[str, str | None] = {"weights": None}
     if baseline.weights:
         path = weights.checkpoint(baseline.weights, baseline.sha256)
-        create = partial(networks.load_as, path, baseline.method, profile.arguments)
+        create = partial(given_weights.load, baseline, path, baseline.method, profile.arguments)
         note = weights.describe(baseline.weights, path)
         origin = {**weights.record(baseline.weights, path)}
     else:
@@ -38,6 +39,7 @@ def run(arguments: Namespace) -> None:
             {"profile": baseline.profile, **origin, **profile.model_dump()}
         ),
     }
+    earlier.supersede_if_forced(stage)
     out = data("trained", name)
 
     def save() -> None:

@@ -12,9 +12,9 @@ from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.priors import flows, picture
 from pipelines.runtime import placement
-from pipelines.runtime.dvc import finished
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
+from pipelines.runtime.reuse import earlier
 from pipelines.runtime.tracking.priors import tracked
 from stages.common import SPLIT_HELP, begin, data, end, main, prior_store
 
@@ -34,7 +34,7 @@ def estimate(arguments: Namespace) -> None:
     out = prior_store(entry.prior, entry.frames)
     label = f"flows {name} ({model.backend})"
     network = isinstance(model, params.Raft)
-    reused = finished.reuse_clips(stage, jobs)
+    reused = earlier.find_clips(stage, jobs)
     pixels = placement.pixels(frames, jobs.keys() - reused.keys())
     seconds = None if network else placement.PIXEL * pixels * model.enlarge**2
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:

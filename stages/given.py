@@ -14,9 +14,10 @@ from pipelines.clips.store import Store, assemble
 from pipelines.evaluation import misalignment
 from pipelines.evaluation.given import IngestGiven
 from pipelines.runtime import placement
-from pipelines.runtime.dvc import ingested
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
+from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.trial import sample
 from stages.common import ROOT, begin, data, end, main
 
@@ -36,8 +37,9 @@ def run(arguments: Namespace) -> None:
     clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:
-        keys = {clip: ingested.key(*pair) for clip, pair in jobs.items()}
-        reused = ingested.reuse(stage, keys, {"lr": out})
+        identify = partial(footage.identify, ROOT, corpus, {"data/lr": [*jobs.values()]})
+        ingested = Ingested(stage, identify)
+        reused = ingested.find({"lr": out})
         new = [clip for clip in clips if clip.name not in reused["lr"]]
         with placement.choose_placement(placement.reading(lengths(new))) as place:
             store_builder.build(
@@ -51,7 +53,7 @@ def run(arguments: Namespace) -> None:
                 here=place.here,
                 reused=reused,
             )
-        ingested.confirm(stage)
+        ingested.confirm()
         if isinstance(corpus, params.Pairs):
             stored = list(Store(out).clips.values())
             for warning in misalignment.warnings(

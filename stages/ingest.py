@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import logging
 from argparse import Namespace
-from dataclasses import replace
 from functools import partial
 
 from pipelines import params, synthetic
@@ -17,9 +16,10 @@ from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
 from pipelines.priors import motion_vectors
 from pipelines.runtime import placement
-from pipelines.runtime.dvc import held_out, ingested
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
+from pipelines.runtime.reuse import footage, held_out
+from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.trial import ledger, sample
 from stages.common import ROOT, begin, data, end, main, prior_store
 
@@ -39,16 +39,14 @@ def ingest(arguments: Namespace) -> None:
         return end(stage)
     if not isinstance(corpus, params.Embedded):
         log.info(f"ingest {name}: listing the clips of {corpus.source}")
-    listed = readers.list_clips(corpus, ROOT)
-    taken = sample.names(ROOT, loaded, name, listed)
-    hr_clips = [clip for clip in listed if clip.name in taken]
-    lr_clips = [clip for clip in readers.list_rendered(corpus, ROOT) if clip.name in taken]
-    if isinstance(corpus, params.Footage) and corpus.hold_out and not ledger.is_trial():
-        splits = held_out.keep_splits(
-            ROOT, name, corpus, {clip.name: clip.split for clip in listed}
-        )
-        hr_clips = [replace(clip, split=splits[clip.name]) for clip in hr_clips]
-        lr_clips = [replace(clip, split=splits[clip.name]) for clip in lr_clips]
+    if ledger.is_trial():  # its sample is drawn from the splits as they are listed
+        hr_clips, lr_clips = readers.list_clips(corpus, ROOT), readers.list_rendered(corpus, ROOT)
+    else:
+        hr_clips, lr_clips = held_out.list_clips(ROOT, name, corpus)
+    taken = sample.names(ROOT, loaded, name, hr_clips)
+    hr_clips = [clip for clip in hr_clips if clip.name in taken]
+    lr_clips = [clip for clip in lr_clips if clip.name in taken]
+    ingested = Ingested(stage, partial(footage.identify_ingested, ROOT, corpus, hr_clips, lr_clips))
     outputs: dict[str, store_builder.Output] = {
         "hr": (data("hr", name), ["rgb"]),
         "truth": (data("truth", name), None),
@@ -60,10 +58,7 @@ def ingest(arguments: Namespace) -> None:
     scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
     new, reused = [], {}
     for clips, stores in (hr_clips, outputs), (lr_clips, rendered):
-        keys = {clip.name: ingested.key(clip) for clip in clips}
-        reused.update(
-            ingested.reuse(stage, keys, {short: path for short, (path, _) in stores.items()})
-        )
+        reused.update(ingested.find({short: path for short, (path, _) in stores.items()}))
         new += [clip for clip in clips if clip.name not in reused[next(iter(stores))]]
     with placement.choose_placement(placement.reading(lengths(new))) as place:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
@@ -90,7 +85,7 @@ def ingest(arguments: Namespace) -> None:
             frames, buffers = (Store(path) for path, _ in stores.values())
             for fault in motion_vectors.misfits(frames, buffers):
                 log.warning(fault)
-    ingested.confirm(stage)
+    ingested.confirm()
     end(stage)
 
 

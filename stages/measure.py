@@ -20,7 +20,7 @@ from pipelines.clips.store import Store
 from pipelines.results import MEASURED, Cost, Timing
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
-from pipelines.runtime.shared_timings import shared
+from pipelines.runtime.reuse import earlier, timings
 from pipelines.support.cpu import all_threads, prepare_process
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
@@ -40,20 +40,14 @@ def run(arguments: Namespace) -> None:
     if record["any_scale"] and arguments.scales:
         shown = map(float, arguments.scales.split(","))
         scales = sorted(shown, key=lambda scale: scale != record["scale"])
-    subject = _subject(trained, record, Store(hr), test, prior)
-    (counted, timing), *others = (
-        shared(
-            ROOT,
-            stage.name,
-            [subject, float(scale)],
-            partial(
-                _on_device,
-                partial(measured, trained, record, hr, test, prior, scale),
-                fresh=index > 0,
-            ),
-        )
-        for index, scale in enumerate(scales)
-    )
+    shapes = _shapes(trained, record, Store(hr), test, prior)
+    earlier.supersede_if_forced(stage)
+    measurements = []
+    for index, scale in enumerate(scales):
+        measure = partial(measured, trained, record, hr, test, prior, scale)
+        on_device = partial(_on_device, measure, fresh=index > 0)
+        measurements.append(timings.shared(stage, shapes | {"scale": float(scale)}, on_device))
+    (counted, timing), *others = measurements
     verify(stage)
     results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing, others)
     print(
@@ -67,30 +61,29 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
-def _subject(
+def _shapes(
     trained: Path,
     record: saved_network.Record,
     hr: Store,
     test: params.Test,
-    prior: params.MaskModel | params.FlowModel | None,
-) -> list[object]:
-    """All that a network's cost depends on, as JSON values. The values of its weights do not count."""
+    prior: params.Prior | None,
+) -> dict[str, object]:
+    """What a network's cost depends on in the stage's inputs, as JSON values.
+
+    The values of its weights and of the frames do not count.
+    """
     with safe_open(trained / saved_network.WEIGHTS, "numpy") as file:
         names = file.keys()
         layout = file.metadata(), {name: file.get_slice(name).get_shape() for name in names}
     clip = hr.split(test.split)[0]
-    code = (
-        data("code", "networks", f"{record['network']}.json"),
-        data("code", "stages", "measure.json"),
-    )
-    return [
-        layout,
-        [file.read_text() for file in code if file.is_file()],
-        record.get("adaptation"),
-        prior and prior.model_dump(),
-        test.passes.model_dump(),
-        [fit.size(clip), fit.has_truth(clip), clip.attributes.fps],
-    ]
+    code = data("code", "networks", f"{record['network']}.json")
+    return {
+        "weights": layout,
+        "code": code.read_text() if code.is_file() else None,
+        "adaptation": record.get("adaptation"),
+        "prior": prior and prior.model_dump(mode="json"),
+        "clip": [fit.size(clip), fit.has_truth(clip), clip.attributes.fps],
+    }
 
 
 def _on_device(measure: Callable[[], tuple[Cost, Timing]], fresh: bool) -> tuple[Cost, Timing]:
@@ -109,7 +102,7 @@ def measured(
     record: saved_network.Record,
     hr: Path,
     test: params.Test,
-    prior: params.MaskModel | params.FlowModel | None = None,
+    prior: params.Prior | None = None,
     scale: float | None = None,
 ) -> tuple[Cost, Timing]:
     """Count a network's operations and time it, on LR frames of a corpus's size.

@@ -9,9 +9,9 @@ from pipelines import params, weights
 from pipelines.clips.store import Store
 from pipelines.priors import kinds, own
 from pipelines.runtime import placement
-from pipelines.runtime.dvc import finished
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
+from pipelines.runtime.reuse import earlier
 from pipelines.runtime.tracking.priors import tracked
 from stages.common import SPLIT_HELP, begin, data, end, main, prior_store
 
@@ -26,7 +26,7 @@ def compute(arguments: Namespace) -> None:
     jobs = {clip: (frames.path, clip) for clip in frames.names(arguments.split)}
     out = prior_store(name, entry.frames)
     label = f"prior {name} {corpus} {degradation}"
-    reused = finished.reuse_clips(stage, jobs)
+    reused = earlier.find_clips(stage, jobs)
     # The time of a user's code is unknown, so any new clip is worth starting Ray for.
     seconds = None if jobs.keys() - reused.keys() else 0.0
     with tracked(stage, kinds.OWN, entry, weights.provenance(model), loaded.corpora) as run:

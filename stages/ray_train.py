@@ -13,11 +13,12 @@ from models import Network
 from pipelines.monitoring import Points
 from pipelines.params import Params, Schedule
 from pipelines.runtime import placement, tracking
-from pipelines.runtime.dvc import finished, lineage
+from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used, trainer
 from pipelines.runtime.ray.cluster import ensure_connection
 from pipelines.runtime.ray.outbox import Outbox
+from pipelines.runtime.reuse.earlier import find_training
 from pipelines.runtime.tracking import curves, tracked
 from pipelines.support import files, settings
 from pipelines.support.notes import Note, show
@@ -50,7 +51,7 @@ def train(
         VSRError: the recipe does not fit the clips, MLflow does not answer before or after the
             training, the training fails, or an input changed meanwhile.
     """
-    earlier = finished.find_training(stage)
+    earlier = find_training(stage)
     # Errors in the recipe surface here, before the training waits for its GPUs.
     task_notes, long, split = placement.on_worker(partial(_inspect, build, schedule))
     show(task_notes)

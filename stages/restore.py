@@ -120,14 +120,14 @@ def restore_clips(
     """
     from pipelines.restoring.clips import Restore
     from pipelines.runtime import placement
-    from pipelines.runtime.dvc import finished
     from pipelines.runtime.ray import devices_used, store_builder
+    from pipelines.runtime.reuse import earlier
 
     record = saved_network.read(data("trained", about.method))
     lr = Store(data("lr", about.corpus, about.degradation))
     clips = lr.names(about.split)
     prior = _prior(about.method, about.corpus, about.degradation)
-    reused = finished.reuse_clips(stage, clips) if out in stage.outs else {}  # else none are kept
+    reused = earlier.find_clips(stage, clips) if out in stage.outs else {}  # else none are kept
     new = [
         clip for clip in clips if clip not in reused and not is_finished(work / "restored", clip)
     ]

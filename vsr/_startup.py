@@ -46,6 +46,7 @@ def in_workspace() -> None:
         from pipelines.support import logs
 
         logs.configure()
+        _read_params_once()
         hook.prepare(root, words)
         hook.guard_results(root, words)
         hook.guard_transfers(root, words)
@@ -57,6 +58,14 @@ def in_workspace() -> None:
         from pipelines.runtime.shortcuts import dvc_experiments
 
         dvc_experiments.install()
+
+
+def _read_params_once() -> None:
+    from pipelines.runtime.shortcuts import dvc_params
+    from pipelines.support.errors import VSRError
+
+    with suppress(VSRError):  # the stages report a wrong setting
+        dvc_params.install()
 
 
 def _fork_stages() -> None:

@@ -86,7 +86,7 @@ def diagnose(
 def _add_recipe(name: str, diagnoses: list[Diagnosis], scale: int) -> str:
     """Add a diagnosed recipe and a suite of pretrained networks; return a message for the user."""
     from pipelines import params
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.reuse import freshness
     from pipelines.tools.diagnosis import pick as picking
     from pipelines.tools.diagnosis import recipe
     from pipelines.tools.diagnosis.candidates import candidates
@@ -183,7 +183,7 @@ def pick(
     """
     prepare_process()
     from pipelines import params
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.reuse import freshness
     from pipelines.tools.diagnosis import pick as picking
 
     _check_picture(picture)

@@ -23,7 +23,7 @@ def viewers(
     """
     from pipelines import params
     from pipelines.report.viewers import page
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.reuse import freshness
 
     root, loaded = params.workspace(), params.load()
     cells = freshness.current_results(root, loaded)
@@ -40,7 +40,7 @@ def write_figure(
     from pipelines import params
     from pipelines.report.analysis import restored, tables
     from pipelines.report.render import strip
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.reuse import freshness
     from pipelines.support import atomic
 
     if box is not None and not re.fullmatch(r"\d+(, ?\d+){3}", box):

@@ -204,7 +204,8 @@ def report(
 
     from pipelines import params
     from pipelines.report.render import formats, page
-    from pipelines.runtime.dvc import freshness, workspace_lock
+    from pipelines.runtime.dvc import workspace_lock
+    from pipelines.runtime.reuse import freshness
 
     root = params.workspace()
     loaded = params.load()
@@ -224,7 +225,7 @@ def report(
 
 
 def _current(loaded: Params, root: Path) -> list[Cell]:
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.reuse import freshness
 
     return freshness.current_results(root, loaded)
 

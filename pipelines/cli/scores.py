@@ -175,7 +175,7 @@ def compare(
     from pipelines import params
     from pipelines.report.analysis import answer, statistics
     from pipelines.report.analysis import compare as comparing
-    from pipelines.runtime.dvc import freshness
+    from pipelines.runtime.reuse import freshness
 
     if as_json and as_csv:
         raise VSRError("--json and --csv exclude each other: choose one.")

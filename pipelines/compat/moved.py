@@ -155,6 +155,7 @@ MOVED = {
     "pipelines.runtime.dvc_remote": "pipelines.runtime.ray.dvc_remote",
     "pipelines.runtime.file_cache": "pipelines.runtime.ray.file_cache",
     "pipelines.runtime.fork_client": "pipelines.runtime.shortcuts.fork_client",
+    "pipelines.runtime.dvc.freshness": "pipelines.runtime.reuse.freshness",
     "pipelines.runtime.fork_server": "pipelines.runtime.shortcuts.fork_server",
     "pipelines.runtime.imports": "pipelines.runtime.dependencies.imports",
     "pipelines.runtime.lineage": "pipelines.runtime.dvc.lineage",

@@ -10,6 +10,7 @@ from pathlib import Path
 import pyarrow.parquet as pq
 
 from pipelines import metrics, results
+from pipelines.evaluation import versions
 from pipelines.evaluation.clips import ClipResult
 from pipelines.evaluation.pictures import HALLUCINATION_MAP
 from pipelines.evaluation.score import ClipScore
@@ -34,21 +35,35 @@ class KnownScores:
         self._pictures: dict[str, dict[str, bytes]] = {}
         self.videos: dict[str, bytes] = {}
 
-    def add_earlier(self, folder: Path, clips: Collection[str], edited: Collection[str]) -> None:
-        """Take these clips from the result in `folder`, except the `edited` metrics.
+    def add_earlier(
+        self,
+        folder: Path,
+        clips: Collection[str],
+        edited: Collection[str] = (),
+        *,
+        only: Collection[str] | None = None,
+    ) -> bool:
+        """Take scores of these clips from the result in `folder`, and return whether any was new.
 
-        A result does not store the parts of a metric of whole sets, nor which frames one left out.
+        A score that is already known stays, so add the newest result first. A result does not store
+        the parts of a metric of whole sets, nor which frames a metric left out; those stay unknown.
+
+        Args:
+            edited: metrics not to take.
+            only: the only metrics to take; by default all.
         """
+        lacking = {clip: self.missing(clip) for clip in clips}
         result = results.read(folder)
         if result.lead_protocol != self._protocols[0] or result.protocols.keys() != {
             *self._protocols
         }:
-            return
+            return False
         usable = [
             name
             for name, metric in self._metrics.items()
             if name in result.lead.metrics
             and name not in edited
+            and (only is None or name in only)
             and not metric.combine
             and not any(note.startswith(f"{name} (") for note in result.notes)
         ]
@@ -74,12 +89,17 @@ class KnownScores:
             samples = results.sample(folder, clip).glob("*") if clip in self._pictured else ()
             files = {path.name: path.read_bytes() for path in samples}
             if results.VIDEO in files:
-                self.videos[clip] = files.pop(results.VIDEO)
+                self.videos.setdefault(clip, files.pop(results.VIDEO))
             if scores:
-                self.add(ClipResult(clip, scores, 0, files), usable)
+                self._sources[clip] = dict.fromkeys(usable, scores) | self._sources[clip]
+                self._pictures[clip] = files | self._pictures.get(clip, {})
+        return lacking != {clip: self.missing(clip) for clip in clips}
 
     def add(self, scored: ClipResult, names: Sequence[str]) -> None:
-        """Take these metrics of a clip, and its sample files."""
+        """Take these metrics of a clip that has just been scored, and its sample files."""
+        for score in scored.scores:
+            for name, package in versions.of_packages(score.values).items():
+                score.details[name] = score.details.get(name, {}) | package
         self._sources[scored.clip] |= dict.fromkeys(names, scored.scores)
         self._pictures[scored.clip] = self._pictures.get(scored.clip, {}) | scored.pictures
 

@@ -8,11 +8,12 @@ import json
 import os
 import re
 import shutil
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from pipelines.params import External, Params
-from pipelines.support import digests
+from pipelines.support import digests, settings
 from pipelines.support.atomic import atomic_folder
 
 GUIDES = Path("data/guides")
@@ -37,6 +38,18 @@ def results_folder(external: External, corpus: str, degradation: str, root: Path
 def working_folder(external: External, root: Path) -> Path:
     """Return the folder that an external method's command runs in."""
     return root / Path(external.folder or ".").expanduser()
+
+
+def search_path() -> str:
+    """The `PATH` on which a tool's program is found: vsr's own environment, then the user's.
+
+    It is the same in a stage and outside one, so that both take the checksum of the program that
+    runs. A stage's own `PATH` begins with a wrapper of `python`, whose bytes differ in every run.
+    """
+    server = settings.FORK_SERVER.get()
+    wrapper = os.path.dirname(server) if server else None
+    folders = [os.path.dirname(sys.executable), *os.get_exec_path()]
+    return os.pathsep.join(folder for folder in dict.fromkeys(folders) if folder != wrapper)
 
 
 def record(params: Params, name: str, root: Path) -> None:
@@ -77,7 +90,7 @@ def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -
     # These folders, and so their parents, change with every run and are not hashed.
     changing = [place.resolve() for place in (root / GUIDES, folder)]
     for index, word in enumerate(external.words):
-        program = shutil.which(word) if index == 0 and "/" not in word else None
+        program = shutil.which(word, path=search_path()) if index == 0 and "/" not in word else None
         for key, named in [(word, program)] if program else _named_paths(word, folder):
             path = folder / os.path.expanduser(named)
             try:

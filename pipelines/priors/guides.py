@@ -19,18 +19,30 @@ def prior_of(loaded: Params, method: str, corpus: str, degradation: str) -> str 
     return None if prior == NO_PRIOR else f"data/priors/{prior}/lr/{corpus}/{degradation}"
 
 
-def content(root: Path, loaded: Params, method: str, corpus: str, degradation: str) -> bytes:
-    """The JSON of a method's guide on a pair.
-
-    `prior` is the store and `sha256` the hash of its manifest. Both are null if the method takes
-    no prior, or none was computed. There is a `prompt` if the corpus has one that the network takes.
-    """
-    guide: dict[str, str | None] = {"prior": None, "sha256": None}
-    prior = prior_of(loaded, method, corpus, degradation)
-    if prior and (manifest := root / prior / MANIFEST).is_file():
-        guide = {"prior": prior, "sha256": hashlib.sha256(manifest.read_bytes()).hexdigest()}
+def prompt_of(loaded: Params, method: str, corpus: str) -> str:
+    """The prompt that a method gets on a corpus; empty if the corpus or the network has none."""
     network = (loaded.experiments.get(method) or loaded.baselines[method]).method
-    if (prompt := loaded.corpora[corpus].prompt) and takes_prompt(network):
+    prompt = loaded.corpora[corpus].prompt
+    return prompt if prompt and takes_prompt(network) else ""
+
+
+def content(root: Path, loaded: Params, method: str, corpus: str, degradation: str) -> bytes:
+    """The JSON of a method's guide on a pair, see `encode`."""
+    prior = prior_of(loaded, method, corpus, degradation)
+    prompt = prompt_of(loaded, method, corpus)
+    if prior and (manifest := root / prior / MANIFEST).is_file():
+        return encode(prior, manifest.read_bytes(), prompt)
+    return encode(None, None, prompt)
+
+
+def encode(prior: str | None, manifest: bytes | None, prompt: str) -> bytes:
+    """The JSON of a guide: the store `prior`, the `sha256` of its manifest, and any `prompt`.
+
+    The first two are null if the method takes no prior, or none was computed.
+    """
+    sha256 = None if manifest is None else hashlib.sha256(manifest).hexdigest()
+    guide = {"prior": prior, "sha256": sha256}
+    if prompt:
         guide["prompt"] = prompt
     return f"{json.dumps(guide, indent=2)}\n".encode()
 

@@ -21,7 +21,7 @@ _CODE_INSTALLED = (
 )
 
 _GROUPS = (
-    *("source", "ingest", "given", "in_step", "degrade", "masks", "flows", "prior"),
+    *("source", "split", "ingest", "given", "in_step", "degrade", "masks", "flows", "prior"),
     *(kind + end for kind in ("score", "measure") for end in ("", "_baseline", "_external")),
 )
 NO_CELLS: dict[str, Any] = {

@@ -10,8 +10,9 @@ from functools import partial
 
 from pipelines import metrics, params, results, video
 from pipelines.clips import fit
+from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Store
-from pipelines.evaluation import misalignment, protocols
+from pipelines.evaluation import misalignment, protocols, versions
 from pipelines.evaluation.clips import ClipResult, Score, combine
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
 from pipelines.evaluation.known import KnownScores
@@ -20,10 +21,11 @@ from pipelines.evaluation.score import available, metrics_by_protocol, unavailab
 from pipelines.metrics import consistency
 from pipelines.results import Restored
 from pipelines.runtime import placement, workers
-from pipelines.runtime.dvc import data_checks, finished
+from pipelines.runtime.dvc import data_checks
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
+from pipelines.runtime.reuse import earlier
 from pipelines.runtime.tracking import tracked
 from pipelines.runtime.tracking.ahead import Call
 from pipelines.support.atomic import file_name
@@ -50,6 +52,7 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     motions = data_checks.motions(ROOT, loaded, corpus)
     clips = _clips_to_score(hr, list(restored.clips), test_protocols, corpus, motions)
     pair_notes = misalignment.notes([lr.clip(clip) for clip in clips], "LR frames")
+    pair_notes += mixed_encoders(map(lr.clip, clips))
     sparse = test.sparse or {}
     pair_notes = [
         *pair_notes,
@@ -81,7 +84,7 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     paths = restored.path, hr.path, lr.path
     worker = ScoreIncomplete if incomplete else partial(Score, filmed=False)
     known = KnownScores([each.name for each in test_protocols], metric_names, pictured(clips))
-    todo = _reuse(stage, known, clips, about, sparse)
+    todo = _reuse(stage, known, clips, metric_names, about)
     if reused := [*filter(known.has, clips)]:
         again = sorted({name for clip in reused for name in known.missing(clip)} - {"psnr"})
         rest = f", except {', '.join(again)}" if again else ""
@@ -114,6 +117,12 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     result = combine(about, scored, reasons, stage.inputs).model_copy(
         update={"scoring_device": devices_used.of(stage.work), "sparse": sparse}
     )
+    tools = versions.merge(score.details for clip in scored for score in clip.scores)
+    result = result.model_copy(update={"measured_with": tools})
+    mixtures = versions.mixed_metrics([result])
+    result = result.model_copy(update={"notes": (*result.notes, *mixtures)})
+    for mixture in mixtures:
+        print(f"{label}: {mixture}; `dvc repro -sf {stage.name}` computes all anew")
     values = [
         value for clip_result in scored for score in clip_result.scores for value in score.measured
     ]
@@ -130,17 +139,18 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
 
 
 def _reuse(
-    stage: Stage, known: KnownScores, clips: list[str], about: Restored, sparse: Mapping[str, int]
+    stage: Stage, known: KnownScores, clips: list[str], names: Sequence[str], about: Restored
 ) -> dict[tuple[str, ...], list[str]]:
     """Add earlier scores to the `known` ones; return the other clips by the metrics they lack."""
-    for folder, same, edited in finished.earlier_scores(stage, clips):
-        lacking = {clip: known.missing(clip) for clip in same}
-        if any(lacking.values()) and (earlier := results.read(folder)).partial == about.partial:
-            edited |= {name for name, _ in earlier.sparse.items() ^ sparse.items()}
-            known.add_earlier(folder, same, edited)
-            if lacking != {clip: known.missing(clip) for clip in same}:
-                for device in (earlier.scoring_device or "cpu").split("+"):
-                    devices_used.note(stage.work, device)
+    for folder, same_clips, same_metrics in earlier.find_scores(stage, clips, names):
+        result = results.read(folder)
+        if result.partial == about.partial and known.add_earlier(
+            folder, same_clips, only=same_metrics
+        ):
+            for device in (result.scoring_device or "cpu").split("+"):
+                devices_used.note(stage.work, device)
+        if not any(map(known.missing, clips)):
+            break
     todo = defaultdict(list)
     for clip in filter(known.missing, clips):
         todo[known.missing(clip)].append(clip)

@@ -11,6 +11,7 @@ from pipelines import params, results
 from pipelines.clips.store import Store
 from pipelines.results import MEASURED, Timing
 from pipelines.runtime.dvc.lineage import Stage, verify
+from pipelines.runtime.reuse import earlier
 from pipelines.support.cpu import usable_cores
 from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
@@ -28,6 +29,7 @@ def run(arguments: Namespace) -> None:
     stage, loaded = begin(params.load().stage("measure", name, corpus))
     external = params.entry("external method", loaded.externals, name)
     split = params.entry("tested corpus", loaded.tests.corpora, corpus).split
+    earlier.supersede_if_forced(stage)
     timing = (
         _time_command(name, external, corpus, split, stage)
         if external.command and external.corpus in (None, corpus)

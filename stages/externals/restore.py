@@ -14,6 +14,7 @@ from pipelines import params, results
 from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import listed
 from pipelines.clips.media import Footage
+from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble, finished
 from pipelines.evaluation import misalignment, shifts
 from pipelines.external import conformance, inputs, losses
@@ -21,6 +22,7 @@ from pipelines.external.folder import Results
 from pipelines.results import Restored
 from pipelines.runtime import workers
 from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.reuse import earlier
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.progress import Progress
 from stages.common import ROOT, begin, data, end, main
@@ -47,6 +49,7 @@ def run(arguments: Namespace) -> None:
     work = stage.work / "restored"
     label = f"restore {name} {corpus} {degradation}"
     restored_clips: list[Clip] = []
+    reused: dict[str, Span] = {}
     guesses: list[str] = []
     if reason:
         print(f"{name} on {corpus} {degradation}: not applicable, {reason}")
@@ -63,7 +66,11 @@ def run(arguments: Namespace) -> None:
             output_of: Made = folder.made
         else:
             output_of = _by_command(name, external, lr, (corpus, degradation), stage.work / "tool")
-        restored_clips = _take(name, external, clips, output_of, hr, work, label)
+        reused = earlier.find_clips(stage, [clip.name for clip in clips])
+        new = [clip for clip in clips if clip.name not in reused]
+        made = {clip.name: clip for clip in _take(name, external, new, output_of, hr, work, label)}
+        made |= {clip: span.clip for clip, span in reused.items()}
+        restored_clips = [made[clip.name] for clip in clips]
     for warning in _warnings(name, external, restored_clips, guesses):
         log.warning(f"{label}: {warning}")
     notes, caveats = _notes(external, restored_clips) if restored_clips else ([], [])
@@ -84,9 +91,8 @@ def run(arguments: Namespace) -> None:
     )
     verify(stage)
     names = [] if reason else [clip.name for clip in clips]
-    assemble(
-        work, names, data("restored", name, corpus, degradation), about.model_dump(mode="json")
-    )
+    out = data("restored", name, corpus, degradation)
+    assemble(work, names, out, about.model_dump(mode="json"), reused=reused)
     end(stage)
 
 
@@ -138,7 +144,7 @@ def _take(
     work: Path,
     label: str,
 ) -> list[Clip]:
-    """Write the tool's output for each unfinished clip to `work`; return all restored clips.
+    """Write the tool's output for each unfinished clip to `work`; return these clips as restored.
 
     Raises:
         VSRError: with the reason for every clip that failed; the others stay in the work folder.

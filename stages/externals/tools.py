@@ -10,7 +10,7 @@ from pipelines.external import inputs
 from pipelines.external.command import Tool
 from pipelines.params import External
 from pipelines.runtime.resources import JOINABLE
-from pipelines.runtime.shortcuts.fork_server import ADDRESS, forked_python
+from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.atomic import file_name
 from stages.common import ROOT
 
@@ -30,10 +30,7 @@ _OURS = (
 def tool(name: str, external: External) -> Tool:
     """Return the `Tool` that runs an external method's command in the user's own environment."""
     environment = {key: value for key, value in os.environ.items() if key not in _OURS}
-    if forked := forked_python():
-        environment["PATH"] = os.pathsep.join(
-            folder for folder in os.get_exec_path() if Path(folder) != forked.parent
-        )
+    environment["PATH"] = inputs.search_path()
     return Tool(name, external, inputs.working_folder(external, ROOT), environment)
 
 

@@ -29,4 +29,8 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, about="Write the fingerprints of the code of all stages and networks.")
+    main(
+        run,
+        about="Write the fingerprints of the code of all stages and networks.",
+        release="the release that wrote dvc.yaml; dvc.lock records it, so that older ones stop",
+    )

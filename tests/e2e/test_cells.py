@@ -15,7 +15,8 @@ from pipelines import params, results
 from pipelines.clips.store import Store
 from pipelines.evaluation.known import KnownScores
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import freshness, ingested, integrity, lineage
+from pipelines.runtime.dvc import integrity, lineage
+from pipelines.runtime.reuse import freshness
 from pipelines.runtime.tracking import mirror, stage_runs
 from tests.support.project import IDENTITY, ROOT, Project, recall_analyses
 
@@ -86,35 +87,17 @@ def test_only_the_named_cells_and_their_clips_are_made(project):
     assert all(cell.samples() for cell in cells)
 
 
-def outdated(project):
-    return {cell.degradation: cell.outdated for cell in freshness.load_results(project.root)}
+def test_a_result_without_frames_is_outdated_until_an_edit_is_undone(project):
+    def reasons():
+        return [cell.outdated for cell in freshness.load_results(project.root)]
 
-
-@pytest.mark.parametrize(
-    ("old", "new", "named"),
-    [("window: 7", "window: 5", "window"), ("[psnr], k", "[psnr, ssim], k", "metrics")],
-)
-def test_results_are_outdated_until_an_edit_is_undone(project, old, new, named):
-    edit(project, old, new)
-    reasons = outdated(project)
+    edit(project, "window: 7", "window: 5")
+    edited = reasons()
     edit(project, "title: Table", "title: Other")
-    after = outdated(project)
+    undone = reasons()
     edit(project)
-    assert named in reasons["bi_x2"]
-    assert named in reasons["bi_x4"]
-    assert after == {"bi_x2": None, "bi_x4": None}
-
-
-@pytest.mark.parametrize(("clip", "retrained_for"), [("a", ["a"]), ("b", [])])
-def test_a_new_frame_changes_trainings_only_in_a_training_clip(project, clip, retrained_for):
-    corpus = params.load(project.root / "params.yaml").corpora["mine"]
-    folder = project.root.parent / "clips" / clip
-    shutil.copy(folder / "2.png", folder / "3.png")
-    changed = ingested.changed_training_clips(project.root, "mine", corpus)
-    reasons = outdated(project)
-    (folder / "3.png").unlink()
-    assert changed == retrained_for
-    assert "../clips" in reasons["bi_x4"]
+    assert edited == ["passes.window was 7 and now is 5"] * 2
+    assert undone == [None, None]
 
 
 def test_stored_scores_are_reused_unless_their_metric_was_edited(project):

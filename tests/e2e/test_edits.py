@@ -1,4 +1,8 @@
-"""A finished workspace is edited, damaged, debugged and merged. The tests build on each other."""
+"""A finished workspace is edited, damaged, debugged and merged.
+
+Each test leaves the workspace as it found it, except for the last. Which edits change a key is tested
+in tests/pipelines/runtime/reuse.
+"""
 
 import json
 import re
@@ -14,8 +18,9 @@ from skimage import data
 
 import vsr as api
 from pipelines.clips.store import Store
-from pipelines.runtime.dvc import freshness, lockfile
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.cache import md5_of
+from pipelines.runtime.reuse import freshness
 from pipelines.training import saved_network
 from tests.support import damage
 from tests.support.project import IDENTITY, workspace
@@ -130,19 +135,10 @@ def project(tmp_path_factory, empty):
     ("file", "old", "new", "methods", "reason"),
     [
         ("networks/tiny.py", "import os", "import os  # a comment", [], ""),
-        ("recipes/methods.yaml", "validate_every: 2", "validate_every: 1", [], ""),
-        (
-            "params.yaml",
-            "\ncorpora:",
-            "\ncorpora:\n  more: {kind: frames, source: x, split: test}",
-            [],
-            "",
-        ),
-        ("networks/tiny.py", "lookahead = 0", "lookahead = 1", ["net"], "networks/tiny.py"),
+        ("params.yaml", "start: scratch", "start: scratch, seed: 0", [], ""),
         ("kernel.txt", "1", "3", ["net"], "kernel.txt"),
         ("recipes/methods.yaml", "iterations: 2", "iterations: 9", ["net"], r"iterations\D+2\D+9"),
-        ("params.yaml", "start: scratch", "start: scratch, seed: 1", ["net"], "seed"),
-        ("params.yaml", "window: 7", "window: 2", ["bicubic", "net"], r"window\D+7\D+2"),
+        ("splits/own.json", '"c"', '"b"', ["bicubic", "net"], "splits/own.json"),
         ("results/net/own/bi_x4/metrics.json", '"psnr": ', '"psnr": 1', ["net"], "dvc.lock"),
     ],
 )
@@ -183,13 +179,13 @@ def test_a_new_mlflow_store_gets_the_evaluations(project, empty, tmp_path):
     store = shutil.copy(empty, tmp_path / "team.db")
     project.run("dvc", "repro", "-s", "report", MLFLOW_TRACKING_URI=f"sqlite:///{store}")
     assert in_suite(store) == ["bicubic", "net"]
-    query = "SELECT step, value FROM metrics WHERE key = 'validation/psnr' ORDER BY step"
+    query = "SELECT step, value FROM metrics WHERE key = 'test/psnr' ORDER BY step"
     old, new = (
         sqlite3.connect(each).execute(query).fetchall()
         for each in (project.root / "mlflow.db", store)
     )
     assert new == old != []
-    assert list((project.root / "report/charts").glob("*validation*.svg"))
+    assert list((project.root / "report/charts").glob("*-psnr.svg"))
 
 
 def test_an_own_metric_is_computed_alone_and_is_a_dependency(project):
@@ -253,15 +249,23 @@ def test_an_error_names_the_log_with_its_traceback(project):
     assert re.search(r'tiny.py", line \d+, in forward', log)
 
 
-def test_a_new_name_and_test_clip_train_nothing_and_restore_one_clip(project):
+def test_a_project_is_renamed_extended_debugged_and_merged(project):
+    rename_and_add_a_test_clip(project)
+    stop_at_a_breakpoint(project)
+    merge_two_branches(project)
+
+
+def rename_and_add_a_test_clip(project):
+    """That trains nothing, and restores one clip."""
     root = project.root
     project.run("git", "add", "--all")
     project.run("git", *IDENTITY, "commit", "--message", "first")
     edit(root / "params.yaml", "net", "final")
     assert re.search(r"reused: final .*\bnet\b", project.run("vsr", "repro", "--dry"))
     add_clip(root, "e")
-    assert "../clips" in outdated(root)["bicubic"]
+    assert "bicubic" not in outdated(root)  # it is not a test clip yet
     edit(root / "params.yaml", "splits: {}", "splits: {e: test}")
+    assert "bicubic" in outdated(root)
     said = project.run("dvc", "repro", "restore@final-own-bi_x4")
     assert "step 2/2" not in said
     assert re.findall(r"reused (\d of \d) clips", said) == ["3 of 4", "3 of 4", "1 of 2"]
@@ -272,7 +276,8 @@ def test_a_new_name_and_test_clip_train_nothing_and_restore_one_clip(project):
     assert project.locked() == before
 
 
-def test_a_training_stops_at_a_breakpoint_and_ends_with_the_reused_bytes(project):
+def stop_at_a_breakpoint(project):
+    """The training ends with the bytes that were reused."""
     before = project.locked()
     done = subprocess.run(
         ["vsr", "debug", "train@final"],
@@ -288,7 +293,9 @@ def test_a_training_stops_at_a_breakpoint_and_ends_with_the_reused_bytes(project
     assert project.locked() == before
 
 
-def test_a_merge_keeps_the_stages_of_both_branches(project):
+def merge_two_branches(project):
+    """dvc.lock keeps the stages of both."""
+
     def commit():
         project.run("git", "add", "--all")
         project.run("git", *IDENTITY, "commit", "--message", "work")
@@ -302,12 +309,3 @@ def test_a_merge_keeps_the_stages_of_both_branches(project):
     assert "dvc.lock" in project.run("git", *IDENTITY, "merge", "-", status=1)
     assert "up to date" in project.run("vsr", "repro", "train@final")
     assert lockfile.read(project.root) == ours | theirs
-
-
-def test_a_new_training_clip_moves_no_split_and_trains_again(project):
-    add_clip(project.root, "a")
-    shutil.rmtree(project.root.parent / "clips/d")  # a first ingest would hold out b
-    shutil.rmtree(project.root / "splits")  # as in a workspace of 0.7
-    assert "step 2/2" in project.run("dvc", "repro", "train@final", VSR_IN_PROCESS="1")
-    assert Store(project.root / "data/hr/own").names("test") == ["c", "e"]
-    assert json.loads((project.root / "splits/own.json").read_text())["clips"] == {"c": "test"}

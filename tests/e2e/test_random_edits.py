@@ -1,162 +1,219 @@
-"""After random edits, each unmarked score is that of a new workspace, and nothing is trained twice."""
+"""Random edits of a finished workspace, each followed by no run, a partial one or a whole one.
+
+After every step:
+
+- Each unmarked score is that of a new workspace with the same files.
+- A score is marked as outdated only if something that it uses was edited.
+- The plan has announced exactly the trainings that ran, and none has run twice.
+- The scores of a forced run have not given way to older ones.
+"""
 
 import copy
 import random
 import re
 import shutil
-from dataclasses import dataclass, replace
-from functools import cache
-from itertools import product
+from dataclasses import replace
 
 import pytest
-import yaml
 
-from pipelines import results
-from pipelines.runtime.dvc import freshness
-from tests.e2e.test_edits import BI_X4, NETWORK, PARAMS, RECIPES, add_clip
+from pipelines import params, results
+from pipelines.runtime.reuse import freshness, held_out
+from tests.support.edited_workspace import PIECES, VALUES, State, put, put_clips
 from tests.support.project import IDENTITY, workspace
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
-VALUES = {
-    "iterations": (2, 3),
-    "gain": (1, 2),
-    "train": ("ab", "abc"),
-    "test": ("d", "de"),
-    "name": ("net", "other"),
-    "metrics": (("psnr",), ("ssim", "psnr")),
-}
+GROUPS = {"net": "score", "bright": "score_baseline", "tool": "score_external"}
+"""The stage that scores each method. `net` is the experiment, under either of its names."""
 
 
-@dataclass(frozen=True)
-class State:
-    iterations: int = 2
-    gain: int = 1
-    train: str = "ab"
-    test: str = "d"
-    name: str = "net"
-    metrics: tuple = ("psnr",)
-
-    @property
-    def identity(self):
-        return self.iterations, self.gain, self.train
+def training_of(root, state):
+    """All that the experiment's weights depend on."""
+    corpus = params.load(root / "params.yaml").corpora["own"]
+    clips, _ = held_out.list_clips(root, "own", corpus)
+    splits = tuple((clip.name, clip.split) for clip in clips if clip.name in state.train)
+    return state.iterations, splits, *(getattr(state, piece) for piece in PIECES)
 
 
-def put_clips(root, state):
-    for clip in "abcde":
-        folder = root.parent / "clips" / clip
-        if clip not in state.train + state.test:
-            shutil.rmtree(folder, ignore_errors=True)
-        elif not folder.exists():
-            add_clip(root, clip)
+def makings(root, state):
+    """By method, all that its restored frames depend on."""
+    own = {"net": training_of(root, state), "bright": state.baseline_file, "tool": state.tool}
+    return {method: (method, own[method], state.step, state.test) for method in GROUPS}
 
 
-def put(root, *states):
-    """Write the files of a workspace with one experiment for each state, on the first one's clips."""
-    tree, recipes = yaml.safe_load(PARAMS), yaml.safe_load(RECIPES)
-    experiment = tree["experiments"].pop("net")
-    del tree["suites"], tree["corpora"]["own"]["hold_out"]
-    tree["baselines"] = {}
-    tree["corpora"]["own"]["splits"] = dict.fromkeys(states[0].test, "test")
-    tree["tests"]["corpora"]["own"]["metrics"] = list(states[0].metrics)
-    for index, state in enumerate(states):
-        method = f"tiny{index}"
-        text = RECIPES.replace("iterations: 2", f"iterations: {state.iterations}")
-        recipes |= yaml.safe_load(text.replace("tiny", method))
-        code = NETWORK.replace("return nn.", f"return {state.gain} * nn.")
-        (root / f"networks/{method}.py").write_text(code.replace("tiny", method))
-        tree["experiments"][state.name] = experiment | {"method": method}
-    (root / "params.yaml").write_text(yaml.safe_dump(tree))
-    (root / "recipes/methods.yaml").write_text(yaml.safe_dump(recipes))
-    put_clips(root, states[0])
+class NewWorkspaces:
+    """Builds workspaces from nothing, and remembers their results by what they depend on."""
+
+    def __init__(self, folders, empty_store):
+        self._folders, self._empty_store = folders, empty_store
+        self._results = {}
+        self.first = self._build(State(metrics=VALUES["metrics"][1]), None, GROUPS)
+
+    def results(self, root, state, methods):
+        """The true results of these methods in a workspace; a clone would get its `splits/`."""
+        wanted = makings(root, state)
+        if missing := [method for method in methods if wanted[method] not in self._results]:
+            plain = replace(state, name="net", metrics=VALUES["metrics"][1], written_out=False)
+            self._build(plain, root / "splits", missing)
+        return {method: self._results[wanted[method]] for method in methods}
+
+    def _build(self, state, splits, methods):
+        project = workspace(self._folders.mktemp("new") / "ws", {})
+        project.environment |= {"VSR_IN_PROCESS": "1", "ERA": "0"}
+        shutil.copy(self._empty_store, project.root)
+        put(project.root, state)
+        if splits:
+            shutil.copytree(splits, project.root / "splits")
+        assert "reused" not in project.run("dvc", "repro", *(GROUPS[each] for each in methods))
+        made = makings(project.root, state)
+        for cell in results.load(project.root / "results"):
+            self._results[made[cell.method]] = cell
+        return project
+
+
+class Researcher:
+    """Edits and runs a copy of the first workspace, and keeps track of what must be true."""
+
+    def __init__(self, folder, new):
+        self._new = new
+        self.project = copy.deepcopy(new.first)
+        shutil.copytree(new.first.root.parent, folder, dirs_exist_ok=True)
+        self.root = self.project.root = folder / "ws"
+        self.state = State(metrics=VALUES["metrics"][1])
+        self._commits = []
+        self._trained = {training_of(self.root, self.state)}
+        self._scored = self._with_labels()
+        self._era = 0
+        self._forced = {}
+        """The era of the last forced scores, by training and test clip."""
+
+    def _with_labels(self):
+        """By method, all that its result depends on, with its metrics and its name."""
+        made = makings(self.root, self.state)
+        labelled = {method: (made[method], self.state.metrics) for method in GROUPS}
+        return labelled | {"net": (*labelled["net"], self.state.name)}
+
+    def commit(self):
+        self.project.run("git", "add", "--all")
+        self.project.run("git", *IDENTITY, "commit", "--allow-empty", "--message", "edit")
+        self._commits.append((self.project.run("git", "rev-parse", "HEAD").strip(), self.state))
+
+    def check_out(self, rng):
+        commit, self.state = rng.choice(self._commits)
+        self.project.run("git", "checkout", "--detach", commit)
+        put_clips(self.root, self.state)
+        # dvc.lock now describes other results than those on the disk, and may have older scores.
+        self._scored, self._forced = {}, {}
+
+    def edit(self, field):
+        (other,) = {*VALUES[field]} - {getattr(self.state, field)}
+        self.state = replace(self.state, **{field: other})
+        put(self.root, self.state)
+
+    def run(self, target):
+        targets = GROUPS.values() if target == "score" else [target]
+        plan = self.project.run("vsr", "repro", "--dry", *targets)
+        said = self.project.run("dvc", "repro", *targets, ERA=str(self._era))
+        trained = bool(re.search(r"step \d/\d", said))
+        assert trained == bool(re.search(r"Will be (re)?trained", plan)), plan + said
+        training = training_of(self.root, self.state)
+        assert not (trained and training in self._trained), said
+        if target != "ingest":
+            self._trained.add(training)
+        if target == "train" and self._scored.get("net") != self._with_labels()["net"]:
+            self._scored.pop("net", None)  # the workspace may have other weights now
+        if target == "score":
+            self._scored = self._with_labels()
+
+    def force(self):
+        """Train and score again, as after the upgrade of a library."""
+        self.run("score")
+        self._era += 1
+        stages = f"train@{self.state.name}", f"score@{self.state.name}-own-dark"
+        said = self.project.run("dvc", "repro", "-sf", *stages, ERA=str(self._era))
+        assert re.search(r"step \d/\d", said) and "reused" not in said, said
+        for clip in self.state.test:
+            self._forced[training_of(self.root, self.state), clip] = self._era
+
+    def check(self, has_run=False):
+        cells = [cell for cell in freshness.load_results(self.root) if not cell.outdated]
+        current = {"net" if cell.method == self.state.name else cell.method: cell for cell in cells}
+        for method, labelled in self._with_labels().items():
+            assert method in current or self._scored.get(method) != labelled, method
+        for method, true in self._new.results(self.root, self.state, current).items():
+            assert_same_scores(current[method], true, self.state.metrics)
+        for clip in self.state.test if has_run else ():
+            era = self._forced.get((training_of(self.root, self.state), clip))
+            assert era in (None, current["net"].lead.clips[clip].metrics["era"])
+
+
+def assert_same_scores(cell, true, metrics):
+    assert cell.lead.metrics.keys() == {*metrics, "era"}
+    assert all(cell.lead.metrics[name] == true.lead.metrics[name] for name in metrics)
+    ours, theirs = (each.frames().to_dict("records") for each in (cell, true))
+    for metric in metrics:
+        rows = [row for row in theirs if row["metric"] == metric]
+        assert [row for row in ours if row["metric"] == metric] == rows
 
 
 @pytest.fixture(scope="module")
-def build(tmp_path_factory, empty):
-    """Builds a workspace from nothing, once for each set of states."""
-
-    @cache
-    def built(*states):
-        files = BI_X4 | {"kernel.txt": "1"}
-        project = workspace(tmp_path_factory.mktemp("new") / "ws", files)
-        project.environment["VSR_IN_PROCESS"] = "1"
-        shutil.copy(empty, project.root)
-        put(project.root, *states)
-        said = project.run("dvc", "repro", "score")
-        assert "reused" not in said
-        return project
-
-    return built
+def new(tmp_path_factory, empty):
+    return NewWorkspaces(tmp_path_factory, empty)
 
 
-def check(root, state, truth):
-    """Compare the unmarked results with those of a new workspace; return how many there are."""
-    current = [cell for cell in freshness.load_results(root) if not cell.outdated]
-    for cell in current:
-        assert cell.method == state.name
-        true = truth(state)
-        assert cell.lead.metrics == {name: true.lead.metrics[name] for name in state.metrics}
-        rows = [row for row in true.frames().to_dict("records") if row["metric"] in state.metrics]
-        assert cell.frames().to_dict("records") == rows
-    return len(current)
-
-
-def play(seed, length, folder, build, truth):
-    """Apply random edits to a finished workspace, each followed by no run, a partial or a whole one."""
-    rng = random.Random(seed)
-    state = State()
-    project = copy.copy(build(state))
-    shutil.copytree(project.root.parent, folder, dirs_exist_ok=True)
-    root = project.root = folder / "ws"
-    trained, commits = {state.identity}, []
-    for number in range(length):
-        project.run("git", "add", "--all")
-        project.run("git", *IDENTITY, "commit", "--allow-empty", "--message", "edit")
-        commits.append((project.run("git", "rev-parse", "HEAD").strip(), state))
-        edit = rng.choice([*VALUES, "checkout"])
-        if edit == "checkout":
-            commit, state = rng.choice(commits)
-            project.run("git", "checkout", "--detach", commit)
-            put_clips(root, state)
-        else:
-            (other,) = {*VALUES[edit]} - {getattr(state, edit)}
-            state = replace(state, **{edit: other})
-            put(root, state)
-        target = rng.choice([None, None, None, None, "ingest", "train", "score"])
-        target = "score" if number == length - 1 else target
-        print(edit, target, state)
-        check(root, state, truth)
-        if target:
-            said = project.run("dvc", "repro", target)
-            if re.search(r"step \d/\d", said):
-                assert state.identity not in trained, said
-                trained.add(state.identity)
-            assert check(root, state, truth) or target != "score"
-    return root, state
-
-
-def test_a_short_sequence_is_true_only_with_the_freshness_check(tmp_path, build, monkeypatch):
-    def truth(state):
-        return results.load(build(state).root / "results")[0]
-
-    root, state = play(1516, 4, tmp_path, build, truth)  # an undone edit, a test clip and a metric
-    put(root, state := replace(State(), name=state.name))
-    assert not check(root, state, truth)
-    monkeypatch.setattr(freshness.Freshness, "mark", lambda self, cell: cell)
+def test_each_edit_outdates_what_uses_it_and_the_check_notices_a_missing_mark(
+    tmp_path, new, monkeypatch
+):
+    researcher = Researcher(tmp_path, new)
+    everything = {"net", "bright", "tool"}
+    users = {"step": everything, "test": everything, "metrics": everything, "written_out": set()}
+    users |= {"baseline_file": {"bright"}, "tool": {"tool"}}
+    for field in VALUES:
+        researcher.edit(field)
+        outdated = {
+            cell.method for cell in freshness.load_results(tmp_path / "ws") if cell.outdated
+        }
+        assert outdated == users.get(field, {"net"}), field
+        researcher.edit(field)
+    researcher.check()
+    researcher.edit("metrics")
+    monkeypatch.setattr(freshness, "_why_outdated", lambda *arguments: None)
     with pytest.raises(AssertionError):
-        check(root, state, truth)
+        researcher.check()
+
+
+@pytest.mark.long
+def test_forced_scores_outlast_an_undone_edit(tmp_path, new):
+    researcher = Researcher(tmp_path, new)
+    researcher.edit("metrics")
+    researcher.force()
+    researcher.edit("metrics")  # DVC's run cache had a score for this state
+    researcher.run("score")
+    researcher.check(has_run=True)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(20))
-def test_sequences_of_eight_edits(seed, tmp_path, build):
-    def truth(state):
-        """One new workspace has all recipes, codes and metrics on the same clips."""
-        variants = [
-            replace(state, iterations=i, gain=gain, name=f"n{i}{gain}", metrics=("ssim", "psnr"))
-            for i, gain in product(VALUES["iterations"], VALUES["gain"])
-        ]
-        cells = results.load(build(*variants).root / "results")
-        return next(cell for cell in cells if cell.method == f"n{state.iterations}{state.gain}")
-
-    play(seed, 8, tmp_path, build, truth)
+def test_sequences_of_eight_edits(seed, tmp_path, new):
+    rng = random.Random(seed)
+    researcher = Researcher(tmp_path, new)
+    edited = []
+    for number in range(8):
+        researcher.commit()
+        action = rng.choice([*VALUES, "hold_out", "checkout", "force", "force", *["undo"] * 4])
+        if action == "undo":
+            action = rng.choice(edited or [*VALUES])
+        if action == "checkout":
+            researcher.check_out(rng)
+        elif action == "force":
+            researcher.force()
+        else:
+            researcher.edit(action)
+            edited.append(action)
+        target = rng.choice([None, None, None, None, "ingest", "train", "score"])
+        target = "score" if number == 7 else target
+        print(action, target, researcher.state)
+        researcher.check()
+        if target:
+            researcher.run(target)
+            researcher.check(has_run=target == "score")

@@ -1,7 +1,7 @@
 """Upgrades a workspace of an older release without retraining (docs/upgrading.md).
 
 `plan.py` computes the new files, `journal.py` backs up the old ones and writes the new,
-`lock_update.py` converts dvc.lock, and `work.py` renames the folders of interrupted trainings.
+`lock_update.py` converts dvc.lock, `footage.py` the records of corpora, and `work.py` renames the folders of interrupted trainings.
 Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.
 """
 
@@ -47,7 +47,7 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
         journal.finish(backup)
     outdated += planned.edited
     say(
-        f"Outdated, as their params or data have changed: {', '.join(sorted(outdated))}."
+        f"Outdated, as their params, learning rates or data have changed: {', '.join(sorted(outdated))}."
         if outdated
         else "No finished training is outdated."
     )

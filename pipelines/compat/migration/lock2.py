@@ -6,6 +6,7 @@ Current fingerprints replace their dependencies on code. The hashes of data stay
 from __future__ import annotations
 
 import json
+from functools import cache
 from pathlib import Path
 
 from pipelines.compat.migration import params2, releases
@@ -41,11 +42,27 @@ def of_released_code(entries: Entries) -> Entries:
 
     The report is left out, because it is cheap to regenerate.
     """
-    return {
-        name: entry
-        for name, entry in entries.items()
-        if name != "report" and releases.stage_code(entry) & releases.released()
-    }
+    released = {}
+    for name, entry in entries.items():
+        for path, md5 in releases.stage_code(entry) & releases.released():
+            # The code of a small stage may not have changed since a release.
+            if name != "report" and md5 != _todays_md5(path):
+                released[name] = entry
+    # The fingerprint of a score with the workspace's own metrics is in no list. Such a score is as
+    # old as the frames that it scored.
+    for name, entry in entries.items():
+        if name.startswith("score") and name.replace("score", "restore", 1) in released:
+            released.setdefault(name, entry)
+    return released
+
+
+@cache
+def _todays_md5(path: str) -> str | None:
+    """The MD5 of a stage's fingerprint in this release; None if it has no such stage."""
+    try:
+        return digests.md5(fingerprints.content(Path(path), checkout.CODE))
+    except FileNotFoundError:
+        return None
 
 
 def on_disk(root: Path) -> dict[str, str]:
@@ -92,14 +109,25 @@ def _user_edited(dep: dict[str, object], root: Path, cache: Cache) -> bool:
         return False
     old, new = (json.loads(file.read_bytes()) for file in (cache.path(md5), root / path))
     ours = tuple(f"{package}/" for package in PACKAGES)
-    return any(new.get(file) != digest for file, digest in old.items() if not file.startswith(ours))
+    # Up to 0.8, a class also depended on the modules that only its package's `__init__.py` imports.
+    followed = tuple(f"{module.partition('.')[0]}." for module in new if "/" not in module)
+    for file, digest in old.items():
+        if file not in new and file.startswith(followed):
+            continue
+        now = new.get(file, "")
+        # Up to 0.8, a profile's fingerprint had the digest of an inherited recipe, not its text.
+        if not file.startswith(ours) and digest not in (now, digests.of_text(now)):
+            return True
+    return False
 
 
 def _added_since(name: str, entry: Entry) -> list[Path]:
-    """The fingerprints that a stage has depended on only since release 0.4."""
+    """The fingerprints that a stage did not depend on in all releases."""
     stage = StageName(name)
     if stage.kind in ("degrade", "score"):
         return [fingerprints.RECIPES / f"{stage.keys[-1]}.json"]
+    if stage.kind == "start":
+        return [fingerprints.STARTS / f"{stage.key}.json"]
     methods = [
         value
         for _, keys, value in lockfile.values(entry)
@@ -110,5 +138,5 @@ def _added_since(name: str, entry: Entry) -> list[Path]:
     return [
         fingerprints.PROFILES / f"{method['method']}.{method['profile']}.json"
         for method in methods
-        if stage.kind == "train"
+        if stage.kind in ("train", "adopt")
     ]

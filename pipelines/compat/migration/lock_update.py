@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
-from pipelines.compat.migration import lock1, lock2, lock3, releases
+from pipelines.compat.migration import corrections, footage, lock1, lock2, lock3, releases
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, lockfile
 from pipelines.runtime.dvc.cache import Cache
@@ -50,8 +50,9 @@ def relock(
         VSRError: DVC cannot read the stages, or one fails.
     """
     fingerprints.write(root)
+    recorded = lockfile.read(root)
     with _repository(root) as repo:
-        entries = lock2.convert(lockfile.read(root), root, Cache(repo, pull=False))
+        entries = lock2.convert(recorded, root, Cache(repo, pull=False))
     loaded = params.load(root / "params.yaml")
     checksums = lock3.convert(entries, root, loaded)
     # Earlier releases made all cells and splits. They stay, whatever params.yaml now selects.
@@ -60,6 +61,9 @@ def relock(
         stages = _stages(repo)
         graph = repo.index.graph
         entries = lock1.convert(entries, stages, kept)
+        for name in corrections.changed_trainings(loaded) & entries.keys():
+            if entries[name] != recorded.get(name):  # it is converted only now
+                corrections.outdate(entries[name])
         lockfile.write(root, entries)
         trainings = [
             stages[name]
@@ -81,12 +85,15 @@ def relock(
         ]
     with _repository(root) as repo:
         _cache_outputs(repo)
-    _reproduce(root, [fingerprints.STAGE, *checksums, *runnable])
+    splits = footage.record_splits(root, loaded)
+    _reproduce(root, [fingerprints.STAGE, *checksums, *splits, *runnable])
+    footage.depend_on_splits(root, loaded)
     if kept:
         entries = lockfile.read(root)
         with _repository(root) as repo:
             lock1.complete(entries, _stages(repo), kept)
         lockfile.write(root, entries)
+    footage.note_sources(root)
     with _repository(root) as repo:
         stages = _stages(repo)
         changed = {

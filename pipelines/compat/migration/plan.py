@@ -50,6 +50,7 @@ def make(root: Path) -> Plan | None:
     Raises:
         VSRError: params.yaml, a recipe file or dvc.lock is invalid or of a newer version.
     """
+    releases.check_not_newer(root)
     text, tree = _read(root / PARAMS)
     entries = lockfile.read(root)
     v1_entries = lock1.entries_of(entries)
@@ -135,12 +136,7 @@ def _additions(root: Path, released: int) -> Plan | None:
         - _read(root / GRAPH)[1].get("stages", {}).keys()
     )
     # Converted entries have today's commands, which differ from those of an old clone.
-    if (
-        new_stages
-        or released
-        or "stages/score.json" in _text(root / GRAPH)
-        or releases.has_old_graph(root)
-    ):
+    if new_stages or released or releases.has_old_graph(root):
         texts |= _other_files(root, shipped)
     files = {
         str(file): new

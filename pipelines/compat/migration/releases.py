@@ -8,11 +8,15 @@ from functools import cache
 from pathlib import Path
 
 from pipelines.runtime.dvc.lockfile import GRAPH, LOCK, Entries, Entry, by_path, read
-from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 
 LINKS = re.compile(r"(stages|models)/sources/(\w+)")
 """Matches the folders of symlinks to source files that version 2 stages depended on."""
+
+CURRENT = "0.9"
+"""This release. dvc.yaml passes it to the stage `code`, so that dvc.lock records it too."""
+
+_WRITTEN_BY = re.compile(rb"stages\.preflight\.code --release (\d+\.\d+)")
 
 TRAININGS = ("start@", "join@", "train@")
 
@@ -21,8 +25,9 @@ def check_migrated(root: Path) -> None:
     """Refuse an unmigrated workspace, in which DVC would rerun every training.
 
     Raises:
-        VSRError: an earlier release wrote dvc.lock or dvc.yaml.
+        VSRError: an earlier or a later release wrote dvc.lock or dvc.yaml.
     """
+    check_not_newer(root)
     text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
     old = any(
         md5.encode() in text
@@ -34,20 +39,29 @@ def check_migrated(root: Path) -> None:
             f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, "
             "or all networks are trained again."
         )
-    if has_old_graph(root) or _ignores_own_metrics(root):
+    if has_old_graph(root):
         raise VSRError(f"{root / GRAPH} is that of an earlier release: run `vsr migrate` first.")
 
 
-def _ignores_own_metrics(root: Path) -> bool:
-    """Whether dvc.yaml is that of 0.7, whose scores would not depend on the workspace's metrics."""
-    old = (root / GRAPH).is_file() and b"stages/score.json" in (root / GRAPH).read_bytes()
-    return old and b"\nmetrics:" in (root / "params.yaml").read_bytes()
+def check_not_newer(root: Path) -> None:
+    """Refuse a workspace that a colleague has upgraded, in which DVC would rerun every training.
+
+    Raises:
+        VSRError: a later release wrote dvc.lock or dvc.yaml.
+    """
+    for file in (root / LOCK, root / GRAPH):
+        found = _WRITTEN_BY.search(file.read_bytes()) if file.is_file() else None
+        if found and _numbers(release := found[1].decode()) > _numbers(CURRENT):
+            raise VSRError(
+                f"{file} was written by vsr {release}, and this is {CURRENT}: upgrade vsr, or all "
+                "networks are trained again."
+            )
 
 
 def has_old_graph(root: Path) -> bool:
-    """Whether dvc.yaml is that of a release before 0.7, which did not read cells.json."""
+    """Whether dvc.yaml is that of a release before 0.9, which lacks stages and dependencies."""
     graph = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
-    return b"data/code/stages/degrade.json" in graph and CELLS.name.encode() not in graph
+    return b"data/code/stages/degrade.json" in graph and not _WRITTEN_BY.search(graph)
 
 
 def of_version(entries: Entries, wanted: int) -> Entries:
@@ -73,18 +87,25 @@ def version(entry: Entry) -> int | None:
 
 
 @cache
-def released(without: str = "") -> frozenset[tuple[str, str]]:
+def released(before: str = CURRENT) -> frozenset[tuple[str, str]]:
     """The (path, DVC hash) of released code: 0.2's symlink folders, later releases' fingerprints.
 
-    Profiles and the recipes that users define are left out, and so is the release `without`.
+    Profiles and the recipes that users define are left out, and so are the releases from `before` on.
     """
     releases = json.loads(Path(__file__).with_name("released_code.json").read_text())
-    releases.pop(without, None)
-    return frozenset(item for hashes in releases.values() for item in hashes.items())
+    known: set[tuple[str, str]] = set()
+    for release, hashes in releases.items():
+        if _numbers(release) < _numbers(before):
+            known.update(hashes.items())
+    return frozenset(known)
+
+
+def _numbers(release: str) -> list[int]:
+    return [int(part) for part in release.split(".")]
 
 
 def stage_code(entry: Entry) -> set[tuple[str, str]]:
-    """The (path, hash) of a dvc.lock entry's stage fingerprint, which differs in every release."""
+    """The (path, hash) of a dvc.lock entry's stage fingerprint."""
     return {
         (path, str(item.get("md5")))
         for path, item in by_path(entry, "deps").items()
@@ -94,4 +115,4 @@ def stage_code(entry: Entry) -> set[tuple[str, str]]:
 
 def is_before_cells(entry: Entry) -> bool:
     """Whether a release up to 0.6 wrote a dvc.lock entry."""
-    return bool(version(entry) or stage_code(entry) & released(without="0.7"))
+    return bool(version(entry) or stage_code(entry) & released(before="0.7"))

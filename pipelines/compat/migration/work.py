@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping
 from itertools import product
 from pathlib import Path
 
-from pipelines.compat.migration import lock2, releases
+from pipelines import params
+from pipelines.compat.migration import corrections, lock2, releases
 from pipelines.runtime import tracking
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage, lockfile
@@ -38,6 +39,7 @@ def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Itera
     Raises:
         VSRError: MLflow does not answer.
     """
+    corrected = corrections.changed_trainings(params.load(root / "params.yaml"))
     for folder, name in interrupted(root).items():
         try:
             stage = lineage.stage(name, root)
@@ -46,6 +48,7 @@ def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Itera
             continue
         if (
             folder != stage.work
+            and name not in corrected
             and not stage.work.exists()
             and folder.name in _old_keys(stage, before, written)
         ):

@@ -108,6 +108,13 @@ class Cache:
         except Exception as error:
             raise remote_error(error) from error
 
+    def is_on_remote(self, md5: str) -> bool:
+        """Whether `fetch` could download a file."""
+        try:
+            return self._pull and retry(lambda: bool(self._remote.exists(md5)))
+        except Exception as error:
+            raise remote_error(error) from error
+
     def files(self, output: Path, md5: str) -> dict[Path, str] | None:
         """The MD5 of each file of an output; None for a folder whose list cannot be found."""
         if not md5.endswith(_FOLDER):

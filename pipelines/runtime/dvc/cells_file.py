@@ -17,7 +17,7 @@ from typing import Any
 
 import filelock
 
-from pipelines.params import Params
+from pipelines.params import RENDERED, Params
 from pipelines.params.cells import Selection, select
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import merging, sources
@@ -31,6 +31,12 @@ log = logging.getLogger(__name__)
 
 OF_SPLITS = ("degrade@", "masks@", "flows@", "prior@")
 """Prefixes of the stages that may cover only one split."""
+
+NO_SPLITS = (fingerprints.RECIPES / f"{RENDERED}.json").as_posix()
+"""What `ingest` depends on in place of `splits/<corpus>.json` if a corpus has no `hold_out`.
+
+DVC's dependencies cannot be conditional, and this fingerprint is always empty.
+"""
 
 _USUAL_SCALE = 4
 
@@ -89,6 +95,11 @@ def selected(root: Path, loaded: Params) -> Selection:
     return select(loaded, set(_read(root).get("targets", ())))
 
 
+def graph(root: Path, loaded: Params, stages: Iterable[str]) -> dict[str, dict[str, object]]:
+    """The `graph` that `keep` would write for these further stages. Raises like `refresh`."""
+    return _graph(root, loaded, select(loaded, {*_read(root).get("targets", ()), *stages}))
+
+
 def _read(root: Path) -> dict[str, Any]:
     try:
         content = json.loads((root / CELLS).read_bytes())
@@ -113,7 +124,11 @@ def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[s
         paths[name] = sources.checksum_file(name).as_posix()
         add(f"source@{name}")
     for name, path in paths.items():
-        add(f"ingest@{name}", source=path)
+        splits = NO_SPLITS
+        if getattr(loaded.corpora[name], "hold_out", None):
+            add(f"split@{name}", source=path)
+            splits = f"splits/{name}.json"
+        add(f"ingest@{name}", source=path, splits=splits)
     for stage, split in selection.stores.items():
         group, keys = StageName(stage).group, StageName(stage).keys
         options = f" --split {split}" if split else ""
@@ -141,7 +156,8 @@ def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[s
         )
     for method, corpus in selection.measured:
         stage = loaded.stage("measure", method, corpus)
-        add(stage, method=method, corpus=corpus, options=_scales(loaded, method, corpus))
+        options, code = _scales(loaded, method, corpus), fingerprints.measuring(loaded, method)
+        add(stage, method=method, corpus=corpus, options=options, code=code)
     return graph
 
 

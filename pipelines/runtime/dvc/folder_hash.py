@@ -10,7 +10,7 @@ import sqlite3
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -48,12 +48,8 @@ def folder_hash(folder: Path, memory: Path, label: str) -> str:
         VSRError: a file or folder cannot be read.
     """
     progress = _reporter(label)
-    try:
-        files: list[File] = []
-        for batch in _walk(str(folder), "", {*map(str, folder.resolve().parents)}):
-            files += batch
-            progress(f"found {len(files):,} files")
-        files.sort()
+    with _naming_unreadable_files():
+        files = _list_files(folder, progress)
         listing = _md5(os.fsencode("\0".join(f"{path}\0{stamp}" for path, stamp, _ in files)))
         with closing(_open_database(memory)) as known:
             query = "SELECT md5 FROM files WHERE path = ? AND stamp = ?"
@@ -63,11 +59,35 @@ def folder_hash(folder: Path, memory: Path, label: str) -> str:
             entries = [{"md5": hashes[path], "relpath": path} for path, _, _ in files]
             checksum = f"{_md5(json.dumps(entries).encode()).hexdigest()}.dir"
             _remember(known, [(_ALL, listing.hexdigest(), checksum)])
+    return checksum
+
+
+def file_hashes(folder: Path, memory: Path, label: str) -> dict[str, str]:
+    """The MD5 of each file below a folder, by its relative path. It takes and raises the same as
+    `folder_hash`, and reads no file that this has read before.
+    """
+    progress = _reporter(label)
+    with _naming_unreadable_files(), closing(_open_database(memory)) as known:
+        return _hashes(str(folder), _list_files(folder, progress), known, progress)
+
+
+@contextmanager
+def _naming_unreadable_files() -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         raise VSRError(
             f"{error.filename} cannot be read ({error.strerror}): check the path and its permissions."
         ) from error
-    return checksum
+
+
+def _list_files(folder: Path, progress: Callable[[str], None]) -> list[File]:
+    """All files below a folder, sorted by path."""
+    files: list[File] = []
+    for batch in _walk(str(folder), "", {*map(str, folder.resolve().parents)}):
+        files += batch
+        progress(f"found {len(files):,} files")
+    return sorted(files)
 
 
 def _walk(folder: str, prefix: str, above: set[str]) -> Iterator[list[File]]:

@@ -47,7 +47,7 @@ def prepare(root: Path, words: Sequence[str]) -> None:
         if skips or given & {"status", "commit", "--dry"}:
             sources.record(root, loaded, loaded.corpora)
         if given & {"metrics", "plots"}:  # they show the files of the last report
-            from pipelines.runtime.dvc import freshness
+            from pipelines.runtime.reuse import freshness
 
             freshness.current_results(root, loaded)
 

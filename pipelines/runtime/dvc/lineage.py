@@ -103,9 +103,13 @@ def stage(name: str, root: Path) -> Stage:
     return identity
 
 
-def planned(name: str, root: Path, unwritten: str) -> Stage:
-    """Like `stage`, before a run: the dependencies in the folder `unwritten` get empty hashes."""
-    return _as_dvc_sees_it(name, root, unwritten)
+def planned(
+    name: str, root: Path, params: Mapping[str, Mapping[str, object]], hashes: Mapping[str, str]
+) -> Stage:
+    """The stage that will run once it has these params and hashes. Its `outs` stay empty."""
+    key = run_key(name, effective(params), hashes)
+    values = {file: dict(of_file) for file, of_file in params.items()}
+    return Stage(name, root, key, values, dict(hashes), (), root / WORK / key)
 
 
 def _edited_code(identity: Stage) -> list[str]:
@@ -114,13 +118,13 @@ def _edited_code(identity: Stage) -> list[str]:
     )
 
 
-def _as_dvc_sees_it(name: str, root: Path, *unwritten: str) -> Stage:
+def _as_dvc_sees_it(name: str, root: Path) -> Stage:
     from dvc.exceptions import DvcException
     from dvc.stage.exceptions import StageNotFound
 
     try:
         dvc_stage = _definition(name, root)
-        params, hashes, key = _identity(name, dvc_stage, *unwritten)
+        params, hashes, key = _identity(name, dvc_stage)
         outs = tuple(Path(str(out.fs_path)) for out in dvc_stage.outs)
     except FileNotFoundError as error:
         raise VSRError(
@@ -175,7 +179,7 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
 
 
 def _identity(
-    name: str, dvc_stage: PipelineStage, *unwritten: str
+    name: str, dvc_stage: PipelineStage
 ) -> tuple[dict[str, dict[str, object]], dict[str, str], str]:
     """The params, hashes and run key of a DVC stage."""
     params: dict[str, dict[str, object]] = {}
@@ -185,7 +189,7 @@ def _identity(
         if hasattr(dependency, "read_params"):
             params[path] = dependency.read_params()
         else:
-            hashes[path] = "" if path.startswith(unwritten) else str(dependency.get_hash().value)
+            hashes[path] = str(dependency.get_hash().value)
     return params, hashes, run_key(name, effective(params), hashes)
 
 

@@ -163,9 +163,13 @@ def repro(
         times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
         reasons: list[str] = []
         if loaded:
-            from pipelines.runtime.dvc import training_plan
+            from pipelines.runtime.reuse import training_plan
 
-            reasons, times.reused = training_plan.explain(root, loaded, graph, todo)
+            trainings = training_plan.make(root, loaded, todo)
+            reasons, times.reused = trainings.lines, trainings.reused
+            # Side by side, both of two identical experiments would train.
+            waiting = {twin: graph[twin] | {first} for twin, first in trainings.twins.items()}
+            graph = {**graph, **waiting}
         print(*summary(graph, everything, times, jobs or 1), *reasons, sep="\n", flush=True)
         if dry:
             return True

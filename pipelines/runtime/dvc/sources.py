@@ -16,7 +16,7 @@ import yaml
 from pipelines.datasets import locations
 from pipelines.params import Embedded, Params
 from pipelines.runtime.dvc import experiments
-from pipelines.runtime.dvc.folder_hash import folder_hash
+from pipelines.runtime.dvc.folder_hash import file_hashes, folder_hash
 from pipelines.support import atomic, digests
 
 STAGE = "source"
@@ -66,12 +66,26 @@ def checksums(root: Path, loaded: Params, corpora: Iterable[str]) -> dict[str, s
         if name not in folders or not (folder := (root / folders[name]).resolve()).is_dir():
             continue
         if folder not in by_folder:
-            memory = (
-                experiments.original(root) / ".vsr" / "sources" / digests.of_text(ascii(folder))
-            )
-            by_folder[folder] = folder_hash(folder, memory, f"{STAGE} {name}")
+            by_folder[folder] = folder_hash(folder, _memory(root, folder), f"{STAGE} {name}")
         found[name] = by_folder[folder]
+        if getattr(loaded.corpora[name], "listed_in", None):  # the list may lie outside the folder
+            from pipelines.clips.corpora import selection  # it imports OpenCV
+
+            listing = selection.list_file(loaded.corpora[name], experiments.original(root))
+            if listing and listing.is_file():
+                found[name] = digests.md5(found[name].encode() + listing.read_bytes())
     return found
+
+
+def file_checksums(root: Path, folder: Path) -> dict[str, str]:
+    """The MD5 of each file of a folder of footage, by its relative path. Raises like `record`."""
+    folder = folder.resolve()
+    return file_hashes(folder, _memory(root, folder), f"{STAGE} {folder.name}")
+
+
+def _memory(root: Path, folder: Path) -> Path:
+    """The file that remembers the checksums of a folder's files."""
+    return experiments.original(root) / ".vsr" / "sources" / digests.of_text(ascii(folder))
 
 
 def write(root: Path, corpus: str, data: bytes) -> None:

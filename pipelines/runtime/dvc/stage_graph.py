@@ -35,6 +35,9 @@ class StageGraph:
     def __init__(self, root: Path) -> None:
         from dvc.repo import Repo
 
+        from pipelines.runtime.shortcuts import dvc_params
+
+        dvc_params.install()
         self._root = root
         if cells_file.is_used(root):
             cells_file.refresh(root, params.load(root / "params.yaml"))

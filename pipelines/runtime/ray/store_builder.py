@@ -71,7 +71,7 @@ def build(
             `lineage.verify`.
         here: process the clips in this process, without a connection to Ray; see `placement`.
         native: see `pool.run`.
-        reused: by output, the clips that earlier runs made; see `finished.reuse_clips`.
+        reused: by output, the clips that earlier runs made; see `earlier.find_clips`.
 
     Raises:
         VSRError: a clip failed; the others stay in `work`.

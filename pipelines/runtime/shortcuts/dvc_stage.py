@@ -22,7 +22,9 @@ def defined_stage(name: str, root: Path) -> PipelineStage:
     from dvc.dvcfile import ProjectFile
 
     from pipelines.runtime.dvc.integrity import repository
+    from pipelines.runtime.shortcuts import dvc_params
 
+    dvc_params.install()
     pipeline = ProjectFile(repository(root), str(root / "dvc.yaml"))
     pipeline.lockfile_contents = {}
     return pipeline.stages[name]

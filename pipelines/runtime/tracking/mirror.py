@@ -12,7 +12,7 @@ from pipelines.params import Params
 from pipelines.results import Cell
 from pipelines.runtime import branches, tracking
 from pipelines.runtime.dvc import experiments, lineage, lockfile
-from pipelines.runtime.dvc.history import History
+from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.tracking import curves, membership, projects, stage_runs
 from pipelines.runtime.tracking.connection import connect, translate_errors
@@ -51,7 +51,7 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
         VSRError: MLflow does not answer, or rejects a run.
     """
     _announce_project()
-    history = History(report.root, pull=False)
+    records = Records(report.root)
     branch = branches.current(report.root)
     # A queued experiment replaces no result.
     shown = set() if experiments.is_copy(report.root) else {cell.method for cell in cells}
@@ -76,7 +76,7 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
                 run.tag(membership.join(tags, branch))
             elif tags.get("vsr.name") in shown:
                 changes = membership.leave(tags, branch)
-                if changes and _is_known(history, experiment, tags):
+                if changes and _is_known(records, experiment, tags):
                     run.tag(changes)
     return ids
 
@@ -139,14 +139,14 @@ def _log_training(stage: lineage.Stage, record: saved_network.Record, loaded: Pa
         run.tag(stage_runs.outcome_tags(record, record["params"].get("training.iterations", 0)))
 
 
-def _is_known(history: History, experiment: str, tags: Mapping[str, str]) -> bool:
+def _is_known(records: Records, experiment: str, tags: Mapping[str, str]) -> bool:
     if experiment not in _STAGES:
         return False
     output, key, groups = _STAGES[experiment]
     parts = {part: tags.get(f"vsr.{part}") for part in ("name", "corpus", "degradation")}
     return any(
         _run_key(f"{group}@{key.format(**parts)}", entry) == tags.get(tracking.RUN_KEY)
-        for entry in history.entries(output.format(**parts))
+        for entry in records.with_output(output.format(**parts))
         for group in groups
     )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -18,7 +19,6 @@ from pipelines.clips.store import Store
 from pipelines.compat import migration
 from pipelines.compat.migration import (
     documents,
-    lock2,
     lock_update,
     params1,
     params2,
@@ -27,8 +27,9 @@ from pipelines.compat.migration import (
     releases,
 )
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import freshness, lineage, lockfile
+from pipelines.runtime.dvc import lineage, lockfile
 from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.reuse import freshness, training_plan
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.training import state
@@ -159,9 +160,6 @@ def test_later_releases_retrain_nothing_and_resume(release, tmp_path, empty):
         with pytest.raises(VSRError, match="does not name its network: resume"):
             networks.load(last)
     assert params.load(root / PARAMS).methods.keys() >= params.load().methods.keys()
-    # Only so is every entry of a release recognised, and no entry of today's code refused.
-    unchanged = lock2.on_disk(root).items() & releases.released()
-    assert not [path for path, _ in unchanged if "/stages/" in path]
     releases.check_migrated(root)
     assert migrate(root).startswith("Nothing to do")
 
@@ -185,7 +183,13 @@ def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage
     assert migrate(root).startswith("Nothing to do")
 
 
+def plan_after_renaming(root, old, new):
+    (root / PARAMS).write_text(re.sub(rf"\b{old}\b", new, (root / PARAMS).read_text()))
+    return training_plan.make(root, params.load(root / PARAMS), [f"train@{new}"]).lines
+
+
 @pytest.mark.slow
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("edited", [False, True])
 def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
     root = unpack("be99a7e", tmp_path)
@@ -193,6 +197,41 @@ def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
         edit(root / "networks/tiny.py", "bicubic", "bilinear")
     assert ("train@try2" in migrate(root)) == edited
     assert [bool(cell.outdated) for cell in freshness.load_results(root)] == [edited]
+    reused = plan_after_renaming(root, "try2", "final") == [
+        "Will be reused: final (the training of try2)."
+    ]
+    assert reused != edited
+
+
+@pytest.mark.slow
+def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
+    root = unpack("8eaa72e", tmp_path)
+    splits = (root / "splits/own.json").read_bytes()
+    (root / "splits/own.json").write_text('{"hold_out": {"test": 1}, "clips": {"a": "test"}}')
+    assert "have changed: train@rose." in migrate(root)
+    assert (root / "splits/own.json").read_bytes() == splits  # 0.8 ignored that edit
+    assert changed(root) == {"check", "train@rose"}
+    cells = freshness.load_results(root)
+    assert {cell.method: bool(cell.outdated or not cell.timing) for cell in cells} == {
+        "bright": False,
+        "net": False,
+        "rose": True,
+    }
+    assert migrate(root).startswith("Nothing to do")
+    shutil.copytree(root / "clips/a", root / "clips/d")
+    edit(root / PARAMS, "split: train", "split: train, splits: {d: test}")
+    assert plan_after_renaming(root, "net", "final") == [
+        "Will be reused: final (the training of net)."
+    ]
+
+
+@pytest.mark.parametrize("file", ["dvc.yaml", "dvc.lock"])
+def test_the_files_of_a_later_release_are_refused(file, tmp_path):
+    assert f"--release {releases.CURRENT}\n" in (checkout.SHIPPED / "dvc.yaml").read_text()
+    (tmp_path / file).write_text("code:\n  cmd: python -m stages.preflight.code --release 0.10\n")
+    for refusing in releases.check_migrated, plan.make:
+        with pytest.raises(VSRError, match=f"{file} was written by vsr 0.10.*upgrade vsr"):
+            refusing(tmp_path)
 
 
 def test_a_graph_without_dependencies_on_steps_is_refused_and_replaced(tmp_path):

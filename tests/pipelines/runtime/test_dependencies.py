@@ -64,12 +64,14 @@ def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage
         "degrade": of_recipe,
         "score": of_recipe,
         "train": of_profile,
+        "adopt": of_profile,
         "report": {fingerprints.RECIPES},
         "prior": {fingerprints.PRIORS / "${item.prior}.json"},
         "start": {fingerprints.STARTS / "${key}.json"},
     }
+    name = "${item.code}" if module in ("score", "measure") else module
     assert {*paths} - of_networks == {
-        fingerprints.STAGES / ("${item.code}.json" if module == "score" else f"{module}.json"),
+        fingerprints.STAGES / f"{name}.json",
         *of_steps.get(module, ()),
     }
     makes_networks = {"start", "train", "adopt", "guide"}

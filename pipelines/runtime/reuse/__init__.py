@@ -1,0 +1,24 @@
+"""Decides which finished work is reused, and which results are outdated, by one key.
+
+A *unit of work* is a clip of a store, a training, one metric on one clip, or a timing. Its *key* is
+all that its result depends on. Work is *done* if a finished run has its key, and a result is
+*current* if its key equals today's. Read `key.py` first.
+
+| file | what it does |
+|---|---|
+| `run.py` | describes one run of a stage, as dvc.lock records it |
+| `key.py` | gives a run its key, and says how two keys differ |
+| `settings.py`, `option_defaults.py` | reduce a run's params to those that have an effect |
+| `contents.py` | reads what a stage's input holds: clips, weights or a fingerprint |
+| `index.py` | finds the newest finished run with a key |
+| `footage.py` | identifies the files that a clip was ingested from |
+| `today.py` | works out today's key of any stage, without running a stage |
+| `workspace.py` | connects these to a workspace's files and to DVC's cache |
+| `held_out.py` | records the clips that `hold_out` chose, which are an input of `ingest` |
+| `earlier.py`, `timings.py` | for the stages: the work that they need not do again |
+| `training_plan.py` | for `vsr repro`: the trainings that will run |
+| `freshness.py` | for the report and MLflow: the results that are outdated |
+
+The files down to `today.py` use neither DVC nor Ray. Whether stored bytes are intact is another
+question, which `runtime/dvc/integrity.py` answers.
+"""

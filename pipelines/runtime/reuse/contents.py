@@ -1,0 +1,169 @@
+"""Reads what the files behind DVC's hashes hold, as far as a key depends on it.
+
+DVC's hash of a store changes with any of its clips, and that of a network with its name. Here a
+store is its clips, and a network is its weights. If a file is not available, as in a clone without
+DVC's cache, its hash stands for its content. That can only prevent a reuse, never cause one.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache
+from typing import Any, NamedTuple
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from pipelines.priors.guides import MANIFEST
+from pipelines.runtime.reuse.run import Run
+from pipelines.support import digests
+
+
+class StoredClip(NamedTuple):
+    """A clip of a store: its split, and a digest of its frames and attributes."""
+
+    split: str
+    digest: str
+
+
+Clips = Mapping[str, StoredClip]
+"""The clips of a store by name, in the store's order."""
+
+Content = Clips | str
+"""What a stage reads of one input: clips, or a digest of anything else."""
+
+
+class Guide(NamedTuple):
+    """What a method gets beside the LR clips: a prior, and a prompt. Both are empty if absent."""
+
+    prior: Content
+    prompt: str
+
+
+class Contents:
+    """The contents of a workspace's past and planned files, by their hashes. Each is read once.
+
+    Args:
+        read: returns the bytes of the file with an MD5, or None if they are not available.
+        runs_with_output: yields the finished runs that have an output with a given path or hash.
+    """
+
+    def __init__(
+        self,
+        read: Callable[[str], bytes | None],
+        runs_with_output: Callable[[str], Iterable[Run]],
+    ) -> None:
+        self._read_stored = cache(read)
+        self._runs_with_output = runs_with_output
+        self._added: dict[str, bytes] = {}
+        self._planned: set[str] = set()
+        self._clips: dict[str, Clips | None] = {}
+        self._guides: dict[str, Guide | None] = {}
+        self._makers: dict[str, Run | None] = {}
+
+    def add(self, content: bytes) -> str:
+        """Make a file known that DVC's cache may lack, and return its MD5."""
+        md5 = digests.md5(content)
+        self._added[md5] = content
+        return md5
+
+    def plan(self, name: str) -> str:
+        """Let `name` stand for an output that does not exist yet, and return it."""
+        self._planned.add(name)
+        return name
+
+    def plan_clips(self, name: str, clips: Clips) -> str:
+        """Like `plan`, for a store that will have these clips."""
+        self._clips[name] = clips
+        return self.plan(name)
+
+    def plan_guide(self, name: str, guide: Guide) -> str:
+        """Like `plan`, for a guide."""
+        self._guides[name] = guide
+        return self.plan(name)
+
+    def is_planned(self, md5: str) -> bool:
+        """Whether a hash stands for an output that does not exist yet."""
+        return md5 in self._planned
+
+    def read(self, md5: str) -> bytes | None:
+        """The bytes of a file; None if they are not available."""
+        if md5 in self._added:
+            return self._added[md5]
+        if not md5 or self.is_planned(md5):
+            return None
+        return self._read_stored(md5)
+
+    def json(self, md5: str) -> Any:
+        """The parsed content of a JSON file; None if it is not available."""
+        content = self.read(md5)
+        return None if content is None else json.loads(content)
+
+    def files(self, folder: str) -> dict[str, str]:
+        """The MD5 of each file of a folder, by its relative path; empty if that is not known."""
+        if not folder.endswith(".dir"):
+            return {}
+        return {entry["relpath"]: entry["md5"] for entry in self.json(folder) or ()}
+
+    def manifest(self, store: str) -> bytes | None:
+        """The bytes of a store's manifest; None if they are not available."""
+        return self.read(self.files(store).get(MANIFEST, ""))
+
+    def clips(self, store: str) -> Clips | None:
+        """The clips of a store; None if its manifest is not available."""
+        if store not in self._clips:
+            manifest = self.manifest(store)
+            self._clips[store] = None if manifest is None else _parse_manifest(manifest)
+        return self._clips[store]
+
+    def guide(self, md5: str) -> Guide | None:
+        """The prior's clips and the prompt that a guide names; None if it is not available."""
+        if md5 not in self._guides:
+            written = self.json(md5)
+            if written is None:
+                self._guides[md5] = None
+            else:
+                prior = self._find_prior(written["prior"], written["sha256"])
+                self._guides[md5] = Guide(prior, written.get("prompt", ""))
+        return self._guides[md5]
+
+    def weights(self, network: str) -> str:
+        """A digest of a network's folder without its JSON files, which hold names and notes."""
+        files = self.files(network)
+        if not files:
+            return network
+        tensors = {name: md5 for name, md5 in files.items() if not name.endswith(".json")}
+        return digests.of_text(json.dumps(tensors, sort_keys=True))
+
+    def maker(self, md5: str) -> Run | None:
+        """The finished run that wrote the output with this hash; None if no record of it is left."""
+        if md5 not in self._makers:
+            runs = () if self.is_planned(md5) else self._runs_with_output(md5)
+            self._makers[md5] = next(iter(runs), None)
+        return self._makers[md5]
+
+    def _find_prior(self, path: str | None, sha256: str) -> Content:
+        """The clips of the store at `path` whose manifest has this SHA-256, or else that digest."""
+        if path is None:
+            return ""
+        for run in self._runs_with_output(path):
+            store = run.outs[path]
+            manifest = self.manifest(store)
+            if manifest is not None and hashlib.sha256(manifest).hexdigest() == sha256:
+                return self.clips(store) or {}
+        return sha256
+
+
+def _parse_manifest(manifest: bytes) -> Clips:
+    with pq.ParquetFile(pa.BufferReader(manifest)) as file:
+        # A clip's place in the shards moves when other clips are added.
+        rows = file.read().drop_columns(["file", "first"]).to_pylist()
+    clips = {}
+    for row in rows:
+        parameters = json.loads(row.pop("parameters"))
+        parameters.pop("degradation", None)  # only its name; what it drew and did stays
+        digest = digests.of_text(json.dumps([row, parameters]))
+        clips[row["clip"]] = StoredClip(row["split"], digest)
+    return clips

@@ -1,0 +1,216 @@
+"""Gives a running stage the work that earlier runs have done under the same keys.
+
+DVC runs a stage whenever any of its dependencies differs, even a name or a clip that the stage never
+opens. The stage then takes all that has an unchanged key from DVC's cache. Nothing is reused under
+`dvc repro --force`, and the forced run supersedes the runs that it would have reused.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import tempfile
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from pipelines.clips.storage.spans import Span
+from pipelines.clips.store import Store
+from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.ray import devices_used
+from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse.key import Key
+from pipelines.runtime.reuse.run import Run, folder_of
+from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.support import settings
+from pipelines.training.saved_network import RECORD, WEIGHTS, Record
+
+log = logging.getLogger(__name__)
+
+Found = TypeVar("Found", tuple[Run], tuple[Run, list[str]], tuple[Run, list[str], list[str]])
+"""A finished run, followed by what it has in common with the running stage."""
+
+
+@dataclass(frozen=True)
+class Training:
+    """A finished training: the file of its weights in DVC's cache, and its record."""
+
+    weights: Path
+    record: Record
+
+
+def find_training(stage: Stage) -> Training | None:
+    """Find a finished training with a stage's recipe, seed, initial weights, code and clips.
+
+    It may come from the DVC remote.
+
+    Raises:
+        VSRError: the remote may have such a training, and fails.
+    """
+    work, key = _open(stage, pull=True)
+    for (run,) in _usable(work, zip(work.index.with_key(key))):
+        files = work.contents.files(run.output("data/trained"))
+        if {RECORD, WEIGHTS} <= files.keys() and work.cache.fetch([files[RECORD], files[WEIGHTS]]):
+            record = json.loads(work.cache.path(files[RECORD]).read_bytes())
+            return Training(work.cache.path(files[WEIGHTS]), record)
+    return None
+
+
+def find_clips(stage: Stage, clips: Collection[str]) -> dict[str, Span]:
+    """Find those of the clips that an earlier run made from the same inputs, and say how many.
+
+    This suits a stage with one store as its output, whose clips depend only on the clips of the same
+    name in its inputs.
+    """
+    work, key = _open(stage)
+    reused: dict[str, Span] = {}
+    for run, same in _usable(work, work.index.with_clips(key, clips)):
+        reused |= _locate(stage, work, run.output(), set(same) - reused.keys())
+        if len(reused) == len(clips):
+            break
+    _announce(len(reused), len(clips))
+    return reused
+
+
+def find_scores(
+    stage: Stage, clips: Collection[str], metrics: Collection[str]
+) -> Iterator[tuple[Path, list[str], list[str]]]:
+    """Yield the results that scored some of these clips on the same frames, the newest first.
+
+    Each comes as its folder, those clips, and those of the metrics that have the same settings and
+    code. The folder exists until the next result is asked for.
+    """
+    work, key = _open(stage)
+    for run, same_clips, same_metrics in _usable(work, work.index.with_scores(key, clips, metrics)):
+        if work.cache.fetch_output(run.output()):
+            with _link_output(work, run.output()) as folder:
+                yield folder, same_clips, same_metrics
+
+
+def key_of(stage: Stage) -> Key:
+    """The key of a running stage."""
+    return _open(stage)[1]
+
+
+def supersede_if_forced(stage: Stage) -> None:
+    """For a stage that reuses nothing: keep an undone edit from replacing its forced result."""
+    if settings.FORCED.get():
+        work, key = _open(stage)
+        # The running stage does not know its command line, so options do not count here.
+        runs = work.index.with_code_of(key)
+        work.supersede([run for run in runs if work.keys.of(run).inputs == key.inputs])
+
+
+class Ingested:
+    """The clips that a stage `ingest` or `given` need not read again.
+
+    Args:
+        identify: returns the clips that it has to store, with the digests of their sources.
+    """
+
+    def __init__(self, stage: Stage, identify: Callable[[], footage.Listing]) -> None:
+        self._stage = stage
+        self._identify = identify
+        self._listing = identify()
+        self._work, self._key = _open(stage)
+
+    def find(self, stores: Mapping[str, Path]) -> dict[str, dict[str, Span]]:
+        """Find the unchanged clips, for the argument `reused` of `store_builder.build`.
+
+        Args:
+            stores: the stage's outputs by their short names. The first has the frames of all
+                clips. Another may have the flow or buffers of some.
+        """
+        root, work = self._stage.root, self._work
+        folders = {
+            name: folder_of(path.relative_to(root).as_posix()) for name, path in stores.items()
+        }
+        frames = next(iter(stores))
+        clips = self._listing[folders[frames]]
+        reused: dict[str, dict[str, Span]] = {name: {} for name in stores}
+        found = footage.runs_with_clips(
+            work.index, lambda key: footage.noted(root, key), self._key, folders[frames], clips
+        )
+        for run, same in _usable(work, found) if clips else ():
+            whole = set(same) - reused[frames].keys()
+            spans = {}
+            for name, folder in folders.items():
+                stored = work.contents.clips(run.output(folder))
+                if stored is None:
+                    whole.clear()
+                    break
+                spans[name] = _locate(self._stage, work, run.output(folder), whole)
+                whole -= stored.keys() - spans[name].keys()  # a clip needs all of its stores
+            for name, located in spans.items():
+                reused[name] |= {clip: located[clip] for clip in whole if clip in located}
+            if len(reused[frames]) == len(clips):
+                break
+        _announce(len(reused[frames]), len(clips))
+        return reused
+
+    def confirm(self) -> None:
+        """Note the sources of the stored clips for later runs. Call it once they are stored."""
+        before, after = self._listing, self._identify()
+        unedited = {}
+        for store, clips in before.items():
+            # A clip that was edited while the stage ran may have been stored in either state.
+            unedited[store] = {
+                name: clip for name, clip in clips.items() if after[store][name] == clip
+            }
+        footage.note(self._stage.root, self._key, unedited)
+
+
+def _open(stage: Stage, pull: bool = False) -> tuple[FinishedWork, Key]:
+    """The finished work of a stage's workspace, and the stage's key."""
+    work = FinishedWork(stage.root, pull=pull)
+    for path in stage.hashes:
+        # Under `dvc repro --single-item`, DVC's cache may lack today's fingerprints.
+        if path.startswith("data/code/"):
+            work.contents.add((stage.root / path).read_bytes())
+    outs = {path.relative_to(stage.root).as_posix(): "" for path in stage.outs}
+    return work, work.keys.of(Run("", stage.params, stage.hashes, outs))
+
+
+def _usable(work: FinishedWork, found: Iterable[Found]) -> Iterable[Found]:
+    """Return the runs that were `found`, unless the stage is forced, or timed by a trial."""
+    if settings.FORCED.get():
+        work.supersede([each[0] for each in found])
+        return ()
+    return () if settings.TRIAL.get() else found
+
+
+def _announce(reused: int, clips: int) -> None:
+    if reused:
+        log.info("reused %d of %d clips from earlier runs", reused, clips)
+
+
+def _locate(
+    stage: Stage, work: FinishedWork, store: str, clips: Collection[str]
+) -> dict[str, Span]:
+    """Find clips of a store in the cache, except in damaged shards, and note their device."""
+    if not clips:
+        return {}
+    with _link_output(work, store) as links:
+        opened = Store(links)
+    rows = [clip for clip in opened.clips.values() if clip.name in clips]
+    md5s = work.contents.files(store)
+    shards = {}
+    for file in {clip.file for clip in rows}:
+        if work.cache.check(md5s[file]):
+            shards[file] = work.cache.path(md5s[file])
+    if shards and (devices := opened.about.get("device")):
+        for device in devices.split("+"):
+            devices_used.note(stage.work, device)
+    return {clip.name: Span(clip, shards[clip.file]) for clip in rows if clip.file in shards}
+
+
+@contextmanager
+def _link_output(work: FinishedWork, output: str) -> Iterator[Path]:
+    """Yield a temporary folder with links to the files of an output in the cache."""
+    with tempfile.TemporaryDirectory() as links:
+        for name, md5 in work.contents.files(output).items():
+            Path(links, name).parent.mkdir(parents=True, exist_ok=True)
+            Path(links, name).symlink_to(work.cache.path(md5))
+        yield Path(links)

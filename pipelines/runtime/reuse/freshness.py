@@ -1,0 +1,81 @@
+"""Loads a workspace's results, and marks those whose key is not today's as outdated.
+
+No frames or weights are needed, so a clone with only dvc.lock and the results comes to a verdict.
+"""
+
+from __future__ import annotations
+
+import logging
+from pathlib import Path
+
+from pipelines import params, results
+from pipelines.results import Cell
+from pipelines.runtime.dvc import cells_file
+from pipelines.runtime.reuse import workspace
+from pipelines.runtime.reuse.today import Today
+
+log = logging.getLogger(__name__)
+
+
+def load_results(root: Path) -> list[Cell]:
+    """Load a workspace's results, each with the reason if it is `outdated`.
+
+    Whatever shows or uses results loads them here. A current result loses an outdated cost, and
+    gets a note instead. Results outside a workspace have nothing to be compared with.
+
+    Raises:
+        VSRError: a result, params.yaml or dvc.lock is damaged.
+    """
+    cells = results.load(root / "results")
+    if not cells or not cells_file.is_used(root) or not (root / ".dvc").is_dir():
+        return cells
+    root = root.resolve()
+    today = workspace.today(root, workspace.FinishedWork(root))
+    writers: dict[str, list[str]] = {}
+    for stage, run in today.files.locked.items():
+        for path in run.outs:
+            writers.setdefault(path, []).append(stage)
+
+    def reason(path: str) -> str | None:
+        return _why_outdated(today, path, workspace.dvc_hash(root, path), writers.get(path, []))
+
+    marked = []
+    for cell in cells:
+        folder = f"results/{cell.method}/{cell.corpus}"
+        if of_scores := reason(f"{folder}/{cell.degradation}"):
+            cell = cell.model_copy(update={"outdated": of_scores})
+        elif (cell.cost or cell.timing) and (of_cost := reason(f"{folder}/{results.MEASURED}")):
+            note = f"its cost is outdated ({of_cost}): run `vsr repro {cell.method}`"
+            notes = (*cell.notes, note)
+            cell = cell.model_copy(update={"cost": None, "timing": None, "notes": notes})
+        marked.append(cell)
+    return marked
+
+
+def current_results(root: Path, loaded: params.Params) -> list[Cell]:
+    """The results of `load_results` that may be ranked. A warning names each of the others."""
+    return without_outdated(load_results(root), loaded)
+
+
+def without_outdated(cells: list[Cell], loaded: params.Params) -> list[Cell]:
+    """Like `current_results`, for results that are loaded."""
+    from pipelines.report.analysis import outdated
+
+    for line in outdated.lines(loaded, cells):
+        log.warning(line)
+    return results.current(cells)
+
+
+def _why_outdated(today: Today, path: str, md5: str | None, writers: list[str]) -> str | None:
+    """Why the result at `path`, which has the hash `md5`, is outdated; None if it is current.
+
+    `writers` are the stages of dvc.lock with that output. There are several after a baseline has
+    become an experiment of the same name.
+    """
+    reason: str | None = "dvc.lock does not record it"
+    for stage in writers:
+        if today.files.locked[stage].outs[path] == md5:
+            reason = today.reason(stage)
+            if reason is None:
+                break
+    return reason

@@ -1,0 +1,160 @@
+"""Chooses the clips of a corpus's `hold_out`, and keeps them in their splits from then on.
+
+The stage `split` records the choice in `splits/<corpus>.json`. That file is committed, and it is an
+input of the stage `ingest`. A clone therefore makes the same splits, and an edit of the file counts
+like any other. The file also keeps the choices for earlier values of `hold_out`, so that undoing an
+edit of that key brings the same clips back.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Annotated, cast
+
+from pydantic import BaseModel, Field, ValidationError
+
+from pipelines.clips import readers
+from pipelines.clips.corpora.clips import SourceClip
+from pipelines.params import Corpus, Footage, Split
+from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.reuse.run import Run
+from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.support import atomic
+from pipelines.support.errors import VSRError
+from pipelines.support.notes import briefly
+
+log = logging.getLogger(__name__)
+
+
+class Choice(BaseModel):
+    """The `clips` that one value of `hold_out` chose, each with its split."""
+
+    clips: dict[str, Split]
+    hold_out: dict[Split, int]
+
+
+class _Record(Choice):
+    """The content of a file in `splits/`: the present choice, and those for other values."""
+
+    earlier: Annotated[list[Choice], Field(exclude_if=lambda choices: not choices)] = []
+
+
+def file_of(name: str) -> Path:
+    """The path of a corpus's record in the workspace."""
+    return Path("splits", f"{name}.json")
+
+
+def read(root: Path, name: str) -> list[Choice]:
+    """The recorded choices of a corpus, the present one first; empty if there is no record.
+
+    Raises:
+        VSRError: the record is damaged.
+    """
+    file = root / file_of(name)
+    try:
+        record = _Record.model_validate(json.loads(file.read_bytes()))
+    except FileNotFoundError:
+        return []
+    except ValueError as error:
+        fault = error.errors()[0]["msg"] if isinstance(error, ValidationError) else error
+        raise VSRError(
+            f"{file} is damaged ({fault}): correct it, restore it from git, or delete it."
+        ) from error
+    return [Choice(clips=record.clips, hold_out=record.hold_out), *record.earlier]
+
+
+def of_last_ingest(root: Path, name: str, pull: bool) -> list[Choice]:
+    """The choice behind the corpus's store in dvc.lock; empty if it had none, or is not available.
+
+    It stands in for a record that was deleted or never committed. Releases before 0.8 wrote none.
+
+    Raises:
+        VSRError: dvc.lock is damaged, or with `pull` the remote fails.
+    """
+    run = Run.from_entry(lockfile.read(root).get(f"ingest@{name}", {}))
+    written = run.params.get("params.yaml", {}).get(f"corpora.{name}", {})
+    if not written.get("hold_out"):
+        return []
+    clips = FinishedWork(root, pull=pull).contents.clips(run.output("data/hr")) or {}
+    splits = {clip: cast(Split, stored.split) for clip, stored in clips.items()}
+    return [_choice_in(splits, Footage.model_validate(written))] if splits else []
+
+
+def recorded(corpus: Footage, choices: Iterable[Choice]) -> Choice | None:
+    """The first of the `choices` that was made for a corpus's present `hold_out`, if any."""
+    return next((choice for choice in choices if choice.hold_out == corpus.hold_out), None)
+
+
+def choose(corpus: Footage, drawn: Mapping[str, Split], choices: Iterable[Choice]) -> Choice:
+    """The clips to hold out: those of an earlier choice, unless a split has lost all of them.
+
+    Args:
+        drawn: the split of each present clip if `hold_out` chooses anew, from `readers.list_clips`.
+    """
+    assert corpus.hold_out
+    if earlier := recorded(corpus, choices):
+        filled = {_split_of(clip, corpus, earlier) for clip in drawn}
+        if filled.issuperset(corpus.hold_out):
+            return earlier
+    return _choice_in(drawn, corpus)
+
+
+def _choice_in(splits: Mapping[str, Split], corpus: Footage) -> Choice:
+    """The choice that gave a corpus's clips these splits."""
+    held = {}
+    for clip, split in splits.items():
+        if split != corpus.split and clip not in corpus.splits:
+            held[clip] = split
+    return Choice(clips=held, hold_out=corpus.hold_out or {})
+
+
+def list_clips(root: Path, name: str, corpus: Corpus) -> tuple[list[SourceClip], list[SourceClip]]:
+    """List a corpus's HR clips and its rendered LR clips, with the splits that its record gives them.
+
+    Raises:
+        VSRError: the record is damaged, or the footage cannot be listed.
+    """
+    hr, lr = readers.list_clips(corpus, root), readers.list_rendered(corpus, root)
+    if not isinstance(corpus, Footage) or not corpus.hold_out:
+        return hr, lr
+    choice = choose(corpus, {clip.name: clip.split for clip in hr}, read(root, name))
+
+    def with_splits(clips: list[SourceClip]) -> list[SourceClip]:
+        return [replace(clip, split=_split_of(clip.name, corpus, choice)) for clip in clips]
+
+    return with_splits(hr), with_splits(lr)
+
+
+def write(root: Path, name: str, choice: Choice) -> None:
+    """Make a choice the present one of a corpus. Raises like `read`."""
+    choices = read(root, name)
+    if choices[:1] == [choice]:
+        return  # the file stays as its user has formatted it
+    earlier = [each for each in choices if each.hold_out != choice.hold_out]
+    record = _Record(clips=choice.clips, hold_out=choice.hold_out, earlier=earlier)
+    text = json.dumps(record.model_dump(), indent=2, sort_keys=True)
+    (root / file_of(name)).parent.mkdir(exist_ok=True)
+    atomic.write(root / file_of(name), f"{text}\n".encode())
+
+
+def update(
+    root: Path, name: str, corpus: Footage, drawn: Mapping[str, Split], choices: list[Choice]
+) -> None:
+    """`choose` and `write` the held-out clips of a corpus, and tell the user what has changed."""
+    choice = choose(corpus, drawn, choices)
+    if choice not in choices:
+        chosen = briefly([*choice.clips]) if choice.clips else "no clip"
+        log.info("`hold_out` of %s chose %s; commit %s.", name, chosen, file_of(name))
+    elif gone := sorted(choice.clips.keys() - drawn.keys()):
+        log.warning(
+            "%s has lost the held-out clips %s; no others replace them.", name, briefly(gone)
+        )
+    write(root, name, choice)
+
+
+def _split_of(clip: str, corpus: Footage, choice: Choice) -> Split:
+    return corpus.splits.get(clip) or choice.clips.get(clip, corpus.split)

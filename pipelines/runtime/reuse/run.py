@@ -1,0 +1,83 @@
+"""One run of a stage, finished or planned, in the terms of dvc.lock."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from pipelines.runtime.dependencies.fingerprints import is_fingerprint
+from pipelines.runtime.dvc import lockfile
+
+STAGE_CODE = "data/code/stages/"
+"""The folder with the fingerprint of each stage's code."""
+
+FOREIGN = "foreign"
+"""The kind of the stages that a user has added to dvc.yaml."""
+
+
+@dataclass(frozen=True)
+class Run:
+    """What a stage read and wrote.
+
+    Attributes:
+        command: its command line. It is empty for the stage that is running in this process.
+        params: the values that it depends on as they are written, by file and dotted key.
+        deps: the hash of each other dependency, by its path in the workspace.
+        outs: the hash of each output, by its path. The hashes are empty until it has run.
+    """
+
+    command: str
+    params: Mapping[str, Mapping[str, Any]]
+    deps: Mapping[str, str]
+    outs: Mapping[str, str]
+
+    @classmethod
+    def from_entry(cls, entry: lockfile.Entry) -> Run:
+        """Convert an entry of dvc.lock or of DVC's run cache."""
+        return cls(
+            command=str(entry.get("cmd", "")),
+            params=entry.get("params", {}),
+            deps=lockfile.hashes(entry, "deps"),
+            outs=lockfile.hashes(entry, "outs"),
+        )
+
+    @cached_property
+    def kind(self) -> str:
+        """The module below `stages` that does the work, such as `train` or `externals.restore`."""
+        for path in self.deps:
+            if path.startswith(STAGE_CODE):
+                fingerprint = path.removeprefix(STAGE_CODE).removesuffix(".json")
+                return fingerprint.partition("@")[0]  # `score@<corpus>` is a `score`
+        return FOREIGN
+
+    @property
+    def inputs(self) -> list[str]:
+        """The paths of the dependencies that are data, and not fingerprints of code."""
+        return [path for path in self.deps if not is_fingerprint(Path(path))]
+
+    def option(self, name: str) -> str | None:
+        """The value of the option `--<name>` on the command line; None if it is not given."""
+        words = self.command.split()
+        if f"--{name}" not in words[:-1]:
+            return None
+        return words[words.index(f"--{name}") + 1]
+
+    def output(self, folder: str | None = None) -> str:
+        """The hash of the output below `folder`, such as `data/hr`; by default of the first one."""
+        for path, md5 in self.outs.items():
+            if folder is None or path.startswith(f"{folder}/"):
+                return md5
+        return ""
+
+    def has_inputs_of(self, other: Run) -> bool:
+        """Whether both runs have the same command, params and dependencies, as DVC compares them."""
+        return (self.command, self.params, self.deps) == (other.command, other.params, other.deps)
+
+
+def folder_of(path: str) -> str:
+    """The part of a path that no user has named: `data/lr` for `data/lr/holidays/bi_x4`."""
+    parts = path.split("/")
+    return "/".join(parts[:2]) if parts[0] == "data" else parts[0]

@@ -1,0 +1,189 @@
+"""Reduces a run's params to its *effective settings*: the values that can change its result.
+
+Names that a user chose, defaults that are written out, and the order of keys do not count. An
+inherited recipe counts like the same recipe written out.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any
+
+from pydantic import TypeAdapter, ValidationError
+
+from pipelines import params
+from pipelines.runtime.reuse.run import FOREIGN, Run
+
+Settings = dict[str, Any]
+"""Values by dotted name, such as `training.iterations`. Those at their default are left out."""
+
+OptionDefaults = Callable[[str, str | None], Mapping[str, object]]
+"""Returns the default options of a method, given its name and any `class` of its profile."""
+
+METHODS = params.FILES["methods"].as_posix()
+_DEGRADATIONS = params.FILES["recipes"].as_posix()
+
+_SCHEMAS = {
+    "corpora": params.Corpus,
+    "priors": params.Prior,
+    "starts": params.Start,
+    "baselines": params.Baseline,
+    "externals": params.External,
+}
+"""The schema of an entry in each of these sections of params.yaml."""
+
+_ONLY_NAMES = ("masks", "flows", "joins", "latents", "experiments")
+"""The sections whose entries only name a stage's inputs. The key has the contents of those."""
+
+_WITHOUT_EFFECT = {
+    # The footage, the prompt and the held-out clips are inputs.
+    "corpora": ("source", "prompt", "hold_out"),
+    "starts": ("corpus",),
+    "baselines": ("method", "profile", "prior"),
+    "externals": ("method", "timeout", "corpus", "degradation"),
+    # The split selects inputs, and the passes count in `restore`.
+    "tests": ("split", "passes", "keep_frames"),
+}
+"""The keys of each section's entries that are not settings."""
+
+_SAME_AS_UNSET = {
+    "training.keep": "last",
+    "training.within_shots": False,
+    "adaptation.between": False,
+    "normals": "world",
+    "input": "frames",
+    "rendered.noise": 0,
+    "rendered.varied": 0,
+    "soft": 0,
+    "restless": 0,
+    "edited": 0,
+}
+"""What an optional key means while it is unset. Its schema has only the default None."""
+
+
+def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDefaults) -> Settings:
+    """The effective settings of a run.
+
+    Args:
+        inherited: the keys `network` and `training` of its profile with all that they inherit, where
+            the params do not show that. They come from the run's fingerprints.
+    """
+    if run.kind == FOREIGN:
+        return {"command": run.command, **_flatten(run.params)}
+    settings: Settings = {}
+    for key, value in run.params.get("params.yaml", {}).items():
+        settings |= _of_params(key, value, run)
+    for name, steps in run.params.get(_DEGRADATIONS, {}).items():
+        settings["steps"] = _canonical(params.Recipe, steps)
+        settings["name"] = name  # it seeds the random draws
+    for key, profile in run.params.get(METHODS, {}).items():
+        method = key.partition(".")[0]
+        # The profile comes first, so that an experiment's seed replaces its own.
+        settings = _of_profile(method, {**profile}, inherited, option_defaults) | settings
+    for option in ("frames", "scales"):
+        if value := run.option(option):
+            settings[option] = value
+    return _without_idle_values(settings)
+
+
+def tested_split(run: Run) -> str | None:
+    """The only split that a run reads; None if it reads all clips."""
+    for key, value in run.params.get("params.yaml", {}).items():
+        if key.startswith("tests.corpora."):
+            if key.endswith(".split") and isinstance(value, str):
+                return value
+            if isinstance(value, Mapping) and "split" in value:
+                return str(value["split"])
+    return run.option("split")
+
+
+def _of_params(key: str, value: Any, run: Run) -> Settings:
+    """The settings in one value of params.yaml, whose dotted `key` is like `priors.raft`."""
+    section, *path = key.split(".")
+    if section == "experiments" and value.get("seed") is not None:
+        return {"training.seed": value["seed"]}
+    if section in _ONLY_NAMES or not isinstance(value, Mapping):
+        return {}
+    if section == "tests" and path[2:] == ["passes"]:
+        return _flatten({"passes": _canonical(params.Passes, value)})
+    entry = dict(_canonical(params.Test if section == "tests" else _SCHEMAS.get(section), value))
+    if section == "externals":
+        entry["tested here"] = _external_applies(entry, run)
+    if section == "tests":
+        entry["metrics"] = sorted(entry.get("metrics", ()))
+    for name in _WITHOUT_EFFECT.get(section, ()):
+        entry.pop(name, None)
+    return _flatten(entry)
+
+
+def _external_applies(external: Mapping[str, Any], run: Run) -> bool:
+    """Whether the keys `corpus` and `degradation` of another tool admit the pair of a run."""
+    *_, corpus, degradation = next(iter(run.outs)).split("/")
+    if external.get("corpus") not in (None, corpus):
+        return False
+    return run.kind == "externals.measure" or external.get("degradation") in (None, degradation)
+
+
+def _of_profile(
+    method: str,
+    profile: dict[str, Any],
+    inherited: Mapping[str, Any],
+    option_defaults: OptionDefaults,
+) -> Settings:
+    if "network" in inherited:
+        profile.setdefault("network", inherited["network"])
+    if "training" in inherited:
+        del profile["training"]
+    canonical = dict(_canonical(params.Profile, profile))
+    if "training" in inherited:
+        canonical["training"] = inherited["training"]
+    if options := canonical.pop("options", None):
+        defaults = option_defaults(method, canonical.get("network", {}).get("class"))
+        for name, value in options.items():
+            # As text, since 1, 1.0 and True are equal in Python but not to every network.
+            if name not in defaults or repr(value) != repr(defaults[name]):
+                # A network may tell an empty mapping from none, so an option is not flattened.
+                canonical[f"options.{name}"] = json.dumps(value, default=str)
+    return _flatten(canonical)
+
+
+def _without_idle_values(settings: Settings) -> Settings:
+    """Remove the settings that are at their default, or that the others leave without effect."""
+    for name, default in _SAME_AS_UNSET.items():
+        if settings.get(name) == default:
+            del settings[name]
+    if "training.keep" not in settings and "training.patience" not in settings:
+        settings.pop("training.validate_every", None)  # validation then only draws curves
+    return settings
+
+
+def _canonical(schema: Any, value: Any) -> Any:
+    """A value as its schema spells it, without defaults.
+
+    A value that today's schema rejects stays as it is. An earlier release may have recorded it.
+    """
+    if schema is None:
+        return value
+    try:
+        validated = _adapter(schema).validate_python(value)
+    except ValidationError:
+        return value
+    return _adapter(schema).dump_python(validated, mode="json", exclude_defaults=True)
+
+
+@cache
+def _adapter(schema: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(schema)
+
+
+def _flatten(tree: Mapping[str, Any], prefix: str = "") -> Settings:
+    """Turn nested mappings into one with dotted names. Empty mappings leave nothing."""
+    flat: Settings = {}
+    for key, value in tree.items():
+        if isinstance(value, Mapping):
+            flat |= _flatten(value, f"{prefix}{key}.")
+        else:
+            flat[f"{prefix}{key}"] = value
+    return flat

@@ -1,0 +1,69 @@
+"""Lets `measure` stages share a timing, such as those of one network's seeds.
+
+A timing's key differs from its stage's in two ways. It has only the shapes of weights and frames,
+because their values cost no time. And it has the machine, which dvc.lock does not record. So the
+timings are noted in `.vsr/timings/`; without that folder, each stage measures for itself.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from pipelines.results import Cost, Record, Timing
+from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.reuse import earlier
+from pipelines.runtime.reuse.key import Key
+from pipelines.support import atomic, settings
+from pipelines.support.cpu import all_threads
+
+
+class _Shared(Record):
+    """A timing, and the stages that have used it."""
+
+    cost: Cost
+    timing: Timing
+    stages: list[str]
+
+
+def shared(
+    stage: Stage, shapes: Mapping[str, object], measure: Callable[[], tuple[Cost, Timing]]
+) -> tuple[Cost, Timing]:
+    """Return what another stage has measured under the same key, or call `measure`.
+
+    Under `dvc repro --force`, a stage that has used this timing before measures again.
+
+    Args:
+        stage: the running stage.
+        shapes: what the time depends on in the stage's inputs, as JSON values.
+    """
+    file = stage.root / ".vsr" / "timings" / f"{_key(stage, shapes).digest}.json"
+    known = None
+    with suppress(OSError, ValueError):
+        known = _Shared.model_validate_json(file.read_bytes())
+    if known and not (settings.FORCED.get() and stage.name in known.stages):
+        print(f"reused the timing of {known.stages[0]}, with the same network and frame size")
+    else:
+        cost, timing = measure()
+        known = _Shared(cost=cost, timing=timing, stages=[])
+    known.stages.append(stage.name)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    atomic.write(file, known.model_dump_json().encode())
+    return known.cost, known.timing
+
+
+def _key(stage: Stage, shapes: Mapping[str, object]) -> Key:
+    """The stage's key, with `shapes` and this machine in place of its inputs."""
+    address = os.environ.get("RAY_ADDRESS")
+    machine = {
+        "host": platform.node(),
+        "cluster": address if address != settings.OWN_CLUSTER.get() else None,
+        "gpus": [settings.GPUS.get(), os.environ.get("CUDA_VISIBLE_DEVICES")],
+        "threads": all_threads(),
+    }
+    inputs = {"shapes": json.dumps(shapes, sort_keys=True), "machine": json.dumps(machine)}
+    return replace(earlier.key_of(stage), inputs=inputs)

@@ -1,0 +1,307 @@
+"""Works out today's key of any stage, and compares it with that of the stage's last run.
+
+Nothing is run. A stage's inputs are the outputs of earlier stages, so those are predicted first:
+work that has a finished run keeps that run's content, and new work gets a placeholder that equals
+nothing else.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import cache
+from typing import Protocol
+
+from pipelines.priors import guides
+from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse.contents import Clips, Guide, StoredClip
+from pipelines.runtime.reuse.index import Index
+from pipelines.runtime.reuse.key import (
+    INGESTS,
+    PRIOR,
+    WEIGHTS,
+    Key,
+    changed_clips,
+    changed_settings_or_code,
+    without_test_clips,
+)
+from pipelines.runtime.reuse.run import Run, folder_of
+from pipelines.support.notes import briefly
+
+_NEW = "new"
+"""The beginning of each placeholder."""
+
+
+class Files(Protocol):
+    """What `Today` needs to know about a workspace. `workspace.Workspace` provides it."""
+
+    @property
+    def locked(self) -> Mapping[str, Run]:
+        """The last run of each stage, from dvc.lock."""
+
+    def definition(self, stage: str) -> Run | None:
+        """A stage with today's params and empty hashes; None if it is not defined."""
+
+    def maker(self, path: str) -> str | None:
+        """The stage that computes an output; None for code, footage and the like."""
+
+    def hash_of(self, path: str) -> str | None:
+        """Today's hash of a dependency without a `maker`; None if this machine cannot tell."""
+
+    def guide(self, path: str) -> tuple[str | None, str] | None:
+        """The path of the prior, and the prompt, of a network's guide; None for another tool's."""
+
+    def source_of(self, stage: str) -> str:
+        """Where the footage of a stage `ingest` or `given` is, as params.yaml says it."""
+
+    def list_sources(self, stage: str) -> footage.Listing | None:
+        """The clips that such a stage would read now; None if they cannot be listed."""
+
+    def notes(self, key: Key) -> footage.Listing:
+        """The clips that such a stage has read under a key; empty if that is not known."""
+
+
+class Today:
+    """The stages of a workspace as they would run now. Each answer is computed once."""
+
+    def __init__(self, files: Files, index: Index) -> None:
+        self.files = files
+        self.index = index
+        self._keys = index.keys
+        self._contents = index.contents
+        self.run = cache(self._resolve)
+        self.key = cache(self._key)
+        self.reason = cache(self._reason)
+        self.may_repeat = cache(self._may_repeat)
+        self._outputs = cache(self._predict_outputs)
+        self._listing = cache(files.list_sources)
+
+    def _resolve(self, stage: str) -> Run | None:
+        """A stage with the hashes that its dependencies will have; None if it is not defined."""
+        definition = self.files.definition(stage)
+        if definition is None:
+            return None
+        recorded = self.files.locked[stage].deps if stage in self.files.locked else {}
+        deps = {path: self._hash(path, recorded.get(path)) for path in definition.deps}
+        return replace(definition, deps=deps)
+
+    def _key(self, stage: str) -> Key:
+        """Today's key of a stage that is defined."""
+        return self._keys.of(self._defined(stage))
+
+    def _defined(self, stage: str) -> Run:
+        run = self.run(stage)
+        assert run is not None, stage
+        return run
+
+    def _hash(self, path: str, recorded: str | None) -> str:
+        """The hash that a dependency will have, given the one that dvc.lock has `recorded`."""
+        if path.startswith(guides.FOLDER) and (guide := self.files.guide(path)):
+            return self._hash_of_guide(path, *guide, recorded)
+        if maker := self.files.maker(path):
+            return self._outputs(maker)[path]
+        # Footage in a bucket or on another machine counts as it was ingested.
+        return self.files.hash_of(path) or recorded or self._contents.plan(f"{_NEW} {path}")
+
+    def _hash_of_guide(
+        self, path: str, prior: str | None, prompt: str, recorded: str | None
+    ) -> str:
+        maker = self.files.maker(prior) if prior else None
+        if prior is None or maker is None:
+            return self._contents.add(guides.encode(None, None, prompt))
+        store = self._outputs(maker)[prior]
+        if (manifest := self._contents.manifest(store)) is not None:
+            return self._contents.add(guides.encode(prior, manifest, prompt))
+        if self._contents.is_planned(store):
+            clips = self._contents.clips(store)
+            guide = Guide(store if clips is None else clips, prompt)
+            return self._contents.plan_guide(f"{_NEW} {store} {prompt}", guide)
+        # The prior is current, but not on this machine. So the guide is current, unless the method
+        # has been given another prior.
+        method = guides.cell_of(path)[0]
+        for stage in f"guide@{method}", f"guide_baseline@{method}":
+            last_run = self.files.locked.get(stage)
+            if recorded and last_run and prior.partition("/lr/")[0] in last_run.deps:
+                return recorded
+        return self._contents.plan(f"{_NEW} {path}")
+
+    def _predict_outputs(self, stage: str) -> Mapping[str, str]:
+        """The hash that each output of a stage will have, by path."""
+        run = self._defined(stage)
+        last_run = self.files.locked.get(stage)
+        if last_run and run.outs.keys() == last_run.outs.keys() and self._is_unchanged(stage):
+            return last_run.outs
+        key = self.key(stage)
+        if same := next(self.index.with_key(key), None):
+            return {path: same.output(folder_of(path)) for path in run.outs}
+        outputs = {}
+        for path in run.outs:
+            # Stages with the same key get the same placeholder, so their followers do too.
+            name = f"{_NEW} {folder_of(path)} {key.digest}"
+            clips = self._predict_clips(stage, folder_of(path))
+            if clips is None:
+                outputs[path] = self._contents.plan(name)
+            else:
+                outputs[path] = self._contents.plan_clips(name, clips)
+        return outputs
+
+    def _is_unchanged(self, stage: str) -> bool:
+        """Whether today's key of a stage is that of its last run."""
+        last_run = self.files.locked[stage]
+        if self._defined(stage).has_inputs_of(last_run):
+            return True  # as for most stages, and without reading any manifest
+        return self._keys.of(last_run).digest == self.key(stage).digest
+
+    def _predict_clips(self, stage: str, folder: str) -> Clips | None:
+        """The clips of a stage's output in `folder`; None if it is no store, or that is unknown."""
+        key = self.key(stage)
+        clips = {}
+        if key.kind in INGESTS:
+            frames = {companion: each for each, companion in footage.COMPANIONS.items()}
+            store = frames.get(folder, folder)
+            listing = self._listing(stage)
+            if listing is None:
+                return None
+            read = listing.get(store, {})
+            found = footage.runs_with_clips(self.index, self.files.notes, key, store, read)
+            for name, clip in read.items():
+                clips[name] = StoredClip(clip.split, f"{_NEW} {clip.digest or key.digest}")
+        else:
+            source = key.inputs.get("data/lr", key.inputs.get("data/hr", ""))
+            if folder not in ("data/lr", "data/priors", "data/restored") or isinstance(source, str):
+                return None
+            found = self.index.with_clips(key, source)
+            for name, clip in source.items():
+                # Not by the whole key: a new test clip must leave the training clips as they are.
+                clips[name] = StoredClip(clip.split, f"{_NEW} {key.of_clip(name).digest}")
+        return self._with_finished_clips(clips, found, folder)
+
+    def _with_finished_clips(
+        self, clips: dict[str, StoredClip], found: Iterator[tuple[Run, list[str]]], folder: str
+    ) -> Clips:
+        """Replace the placeholders in `clips` by the clips of the runs that were `found`."""
+        missing = set(clips)
+        for run, same in found:
+            stored = self._contents.clips(run.output(folder))
+            if stored is None:
+                continue
+            for name in missing.intersection(same):
+                if name in stored:
+                    clips[name] = stored[name]
+                else:  # most corpora have no exact flow and no buffers
+                    del clips[name]
+            missing.difference_update(same)
+            if not missing:
+                break
+        return clips
+
+    def _reason(self, stage: str) -> str | None:
+        """Why the last run of a stage is outdated, as part of a sentence; None if it is current."""
+        if stage not in self.files.locked:
+            return None
+        run = self.run(stage)
+        if run is None:
+            return f"params.yaml has no {stage} any more"
+        if not self._is_unchanged(stage):
+            # Its own settings and code come first: that is the reason that a user can act on.
+            old = self._keys.of(self.files.locked[stage])
+            reason = changed_settings_or_code(old, self.key(stage))
+            return reason or self._first_changed_input(stage, old)
+        return self._outdated_files_behind(run)
+
+    def _outdated_files_behind(self, run: Run) -> str | None:
+        """Why the weights or frames in the workspace that belong to a result are outdated.
+
+        After an undone edit, a score has its old key again while the workspace still holds the
+        edited weights and frames. Figures and aliases would take those for the score's.
+        """
+        if run.kind not in ("restore", "score", "measure"):
+            return None
+        for path in run.inputs:
+            is_behind = folder_of(path) in (WEIGHTS, "data/restored")
+            maker = self.files.maker(path) if is_behind else None
+            if maker and (reason := self.reason(maker)):
+                return reason
+        return None
+
+    def _first_changed_input(self, stage: str, old: Key) -> str:
+        """Say why an input of a stage differs from that of its last run, whose key is `old`."""
+        run = self._defined(stage)
+        for path, role in self._input_roles(stage):
+            before, now = old.inputs.get(role, ""), self.key(stage).inputs[role]
+            if before == now:
+                continue
+            if role == "footage":
+                return f"the footage in {self.files.source_of(stage)} changed"
+            if role == "splits":
+                return f"the clips that {path} holds out changed"
+            maker = self._maker_of_input(path, role)
+            if maker and (reason := self.reason(maker)):
+                return reason
+            if clips := changed_clips(before, now):
+                return f"its clips changed: {briefly(clips)}"
+            if path.startswith(guides.FOLDER):
+                what = "files" if run.kind.startswith("externals.") else role
+                return f"the {what} of {guides.cell_of(path)[0]} changed"
+            return f"{path} changed"
+        return "its inputs changed"
+
+    def _input_roles(self, stage: str) -> Iterator[tuple[str, str]]:
+        """Yield the path and the role of each input of a stage. Guides come last."""
+        run = self._defined(stage)
+        for path in sorted(run.inputs, key=lambda path: path.startswith(guides.FOLDER)):
+            for role in self._keys.input(run, path):
+                yield path, role
+
+    def _maker_of_input(self, path: str, role: str) -> str | None:
+        if role != PRIOR:
+            return self.files.maker(path)
+        prior, _ = self.files.guide(path) or (None, "")
+        return self.files.maker(prior) if prior else None
+
+    def _may_repeat(self, stage: str) -> bool:
+        """Whether a stage with a new key may still give the training clips or weights of an old one.
+
+        Only running it can tell whether edited code, another name of a degradation, or footage that
+        cannot be compared clip by clip changes any byte.
+        """
+        key = self.key(stage)
+        if key.kind in INGESTS:
+            return stage in self.files.locked and not self._compares_clip_by_clip(stage)
+        uncertain = self.uncertain_inputs(stage)
+        for earlier in self.index.of_kind(key.kind):
+            old = self._keys.of(earlier)
+            same_settings = {**old.settings, "name": ""} == {**key.settings, "name": ""}
+            may_differ = bool(uncertain) or not old.does_the_same_as(key)
+            if same_settings and may_differ and agree_except_in(uncertain, old, key):
+                return True
+        return False
+
+    def uncertain_inputs(self, stage: str) -> set[str]:
+        """The roles of a stage's inputs that will be made again, but may come out as before."""
+        roles = set()
+        for path, role in self._input_roles(stage):
+            maker = self._maker_of_input(path, role)
+            is_new = self._contents.is_planned(self._defined(stage).deps[path])
+            if maker and is_new and self.may_repeat(maker):
+                roles.add(role)
+        return roles
+
+    def _compares_clip_by_clip(self, stage: str) -> bool:
+        """Whether it is known which clips of a corpus differ from those that were last ingested."""
+        old = self._keys.of(self.files.locked[stage])
+        listing = self._listing(stage)
+        if listing is None or old.code != self.key(stage).code or not self.files.notes(old):
+            return False
+        for clips in listing.values():
+            if any(clip.digest == footage.UNKNOWN for clip in clips.values()):
+                return False
+        return True
+
+
+def agree_except_in(roles: set[str], old: Key, new: Key) -> bool:
+    """Whether two keys have the same inputs, apart from test clips and from these roles."""
+    for role in new.inputs.keys() - roles:
+        if without_test_clips(old.inputs.get(role, "")) != without_test_clips(new.inputs[role]):
+            return False
+    return True

@@ -1,0 +1,131 @@
+"""Tells before a run which networks will be trained and why, and which are reused."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from pipelines.params import Params
+from pipelines.runtime.dvc import lineage, unrecorded
+from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.reuse import workspace
+from pipelines.runtime.reuse.key import changed_clips
+from pipelines.runtime.reuse.run import Run
+from pipelines.runtime.reuse.today import Today, agree_except_in
+from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.support import settings
+from pipelines.support.errors import VSRError
+from pipelines.support.notes import briefly
+from pipelines.training.saved_network import RECORD, WEIGHTS
+from pipelines.workspace import costs
+
+
+@dataclass
+class Plan:
+    """What will happen to the trainings among the stages that DVC will run.
+
+    Attributes:
+        lines: the explanation for the user.
+        reused: the stages that will take finished weights, and so almost no time.
+        twins: for a stage with the same key as another new one, that other stage. It must run first.
+    """
+
+    lines: list[str] = field(default_factory=list)
+    reused: set[str] = field(default_factory=set)
+    twins: dict[str, str] = field(default_factory=dict)
+
+
+def make(root: Path, loaded: Params, todo: Collection[str]) -> Plan:
+    """Plan the trainings among the `todo` stages, by the keys that these stages will use.
+
+    Raises:
+        VSRError: dvc.yaml or dvc.lock is invalid.
+    """
+    trainings = sorted(stage for stage in costs.schedules(loaded) if stage in todo)
+    if not trainings:
+        return Plan()
+    # A training also comes from the remote. If that fails, the stage says so.
+    with suppress(VSRError):
+        return _plan(root, loaded, trainings, todo, FinishedWork(root, pull=True))
+    return _plan(root, loaded, trainings, todo, FinishedWork(root))
+
+
+def _plan(
+    root: Path, loaded: Params, trainings: list[str], todo: Collection[str], work: FinishedWork
+) -> Plan:
+    buckets = []
+    for name, corpus in loaded.corpora.items():
+        if "://" in corpus.source and f"ingest@{name}" in todo:
+            buckets.append(corpus.source)
+    today = workspace.today(root, work, unlisted=buckets)
+    plan = Plan()
+    first_with_key: dict[str, str] = {}
+    new = []
+    for stage in trainings:
+        name = StageName(stage).key
+        run = today.run(stage)
+        if run is None:  # the user has removed the stage from dvc.yaml
+            continue
+        if settings.TRIAL.get():  # a trial times every training
+            new.append(name)
+        elif unrecorded.awaits_recording(lineage.planned(stage, root, run.params, run.deps)):
+            plan.lines.append(f"Will only be recorded: {name} (its training has finished).")
+            plan.reused.add(stage)
+        elif source := _find_finished(today, work, stage):
+            own = source == name
+            why = "nothing that it reads has changed" if own else f"the training of {source}"
+            plan.lines.append(f"Will be reused: {name} ({why}).")
+            plan.reused.add(stage)
+        elif (twin := first_with_key.setdefault(today.key(stage).digest, stage)) != stage:
+            plan.lines.append(f"Will be reused: {name} (the training of {StageName(twin).key}).")
+            plan.reused.add(stage)
+            plan.twins[stage] = twin
+        elif _may_be_reused(today, stage):
+            plan.lines.append(
+                "Will be retrained only if its training clips or initial weights come out "
+                f"different: {name} ({today.reason(stage) or 'its inputs are made again'})."
+            )
+        elif stage in today.files.locked:
+            plan.lines.append(f"Will be retrained: {name} ({_why_retrained(today, stage)}).")
+        else:
+            new.append(name)
+    if new:
+        plan.lines.append(f"Will be trained for the first time: {', '.join(new)}.")
+    return plan
+
+
+def _find_finished(today: Today, work: FinishedWork, stage: str) -> str | None:
+    """The name of a finished training with a stage's key, whose weights are available."""
+    for run in work.index.with_key(today.key(stage)):
+        if _has_weights(work, run):
+            return next(iter(run.outs)).rpartition("/")[2]
+    return None
+
+
+def _has_weights(work: FinishedWork, run: Run) -> bool:
+    """Whether DVC's cache or remote still has a run's network. Its weights are not downloaded."""
+    files = work.contents.files(run.output("data/trained"))
+    if not {RECORD, WEIGHTS} <= files.keys():
+        return False
+    return work.contents.read(files[RECORD]) is not None and work.has(files[WEIGHTS])
+
+
+def _may_be_reused(today: Today, stage: str) -> bool:
+    """Whether a finished training differs only in inputs that may come out as they were."""
+    uncertain = today.uncertain_inputs(stage)
+    key = today.key(stage)
+    for run in today.index.doing_the_same(key) if uncertain else ():
+        if agree_except_in(uncertain, today.index.keys.of(run), key):
+            return True
+    return False
+
+
+def _why_retrained(today: Today, stage: str) -> str:
+    old, new = today.index.keys.of(today.files.locked[stage]), today.key(stage)
+    clips = changed_clips(old.inputs["data/hr"], new.inputs["data/hr"])
+    # "The footage changed" would not tell why this edit trains again, when a test clip does not.
+    if clips and old.does_the_same_as(new):
+        return f"its clips changed: {briefly(clips)}"
+    return today.reason(stage) or "its weights are not in DVC's cache"

@@ -1,0 +1,170 @@
+"""Connects the keys to a real workspace: to its params and code, dvc.lock and DVC's cache."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from functools import cache, cached_property, partial
+from pathlib import Path
+
+from pipelines import params
+from pipelines.external import inputs
+from pipelines.priors import guides
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import cells_file, integrity, lockfile, sources
+from pipelines.runtime.dvc.cache import Cache, md5_of
+from pipelines.runtime.dvc.definitions import Definitions
+from pipelines.runtime.dvc.run_cache import Records
+from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.reuse import footage, option_defaults
+from pipelines.runtime.reuse.contents import Contents
+from pipelines.runtime.reuse.index import Index
+from pipelines.runtime.reuse.key import Key, Keys
+from pipelines.runtime.reuse.run import STAGE_CODE, Run
+from pipelines.runtime.reuse.today import Today
+from pipelines.support.errors import VSRError
+
+
+class FinishedWork:
+    """The finished runs of a workspace, with the `index` of their keys and the `cache` of their files.
+
+    Args:
+        pull: take files that the cache lacks from the DVC remote.
+    """
+
+    def __init__(self, root: Path, *, pull: bool = False) -> None:
+        self.cache = Cache(integrity.repository(root), pull=pull)
+        self._records = Records(root)
+        self.contents = Contents(self._read, self._runs_with_output)
+        self.keys = Keys(self.contents, cache(partial(option_defaults.find, root)))
+        self.index = Index(self.keys, self._runs_of_kind)
+
+    def supersede(self, runs: Collection[Run]) -> None:
+        """Put these runs behind all others, because a forced run is about to do their work again."""
+        for kind in {run.kind for run in runs}:
+            for entry in self._records.reading(STAGE_CODE + kind):
+                if Run.from_entry(entry) in runs:
+                    self._records.supersede(entry)
+
+    def has(self, md5: str) -> bool:
+        """Whether a file is in the cache or, with `pull`, on the remote. Its bytes are not read."""
+        return self.cache.path(md5).is_file() or self.cache.is_on_remote(md5)
+
+    def _read(self, md5: str) -> bytes | None:
+        return self.cache.path(md5).read_bytes() if self.cache.fetch([md5]) else None
+
+    def _runs_of_kind(self, kind: str) -> Iterator[Run]:
+        for entry in self._records.reading(STAGE_CODE + kind):
+            if (run := Run.from_entry(entry)).kind == kind:
+                yield run
+
+    def _runs_with_output(self, path_or_md5: str) -> Iterator[Run]:
+        return map(Run.from_entry, self._records.with_output(path_or_md5))
+
+
+def today(root: Path, work: FinishedWork, unlisted: Collection[str] = ()) -> Today:
+    """Today's keys of the workspace `root`. See `Workspace` for `unlisted`, and for what it raises."""
+    return Today(Workspace(root, work.contents, unlisted), work.index)
+
+
+class Workspace:
+    """Today's state of a workspace, as `today.Files` describes it.
+
+    Args:
+        contents: receives the files that are computed here, such as today's fingerprints.
+        unlisted: sources in buckets that DVC has found changed. Others count as unchanged.
+
+    Raises:
+        VSRError: params.yaml, dvc.yaml or dvc.lock is invalid.
+    """
+
+    def __init__(self, root: Path, contents: Contents, unlisted: Collection[str] = ()) -> None:
+        self._root = root
+        self._contents = contents
+        self._unlisted = unlisted
+        self._loaded = params.load(root / "params.yaml")
+        entries = lockfile.read(root)
+        self.locked = {stage: Run.from_entry(entry) for stage, entry in entries.items()}
+        self.hash_of = cache(self._hash_of)
+        self._record_external = cache(partial(inputs.record, self._loaded, root=root))
+        fingerprints.recall(root)
+
+    @cached_property
+    def _definitions(self) -> Definitions:
+        # A result stays current when its suite is removed, although its stage leaves the pipeline.
+        scored = [name for name in self.locked if StageName(name).kind in ("score", "measure")]
+        return Definitions(self._root, cells_file.graph(self._root, self._loaded, scored))
+
+    def definition(self, stage: str) -> Run | None:
+        entry = self._definitions.entry(stage)
+        return None if entry is None else Run.from_entry(entry)
+
+    def maker(self, path: str) -> str | None:
+        # The outputs of these stages are computed here, which takes no time.
+        if path.startswith(("data/code/", "data/sources/", guides.FOLDER, "splits/")):
+            return None
+        return self._definitions.maker(path)
+
+    def guide(self, path: str) -> tuple[str | None, str] | None:
+        method, *pair = guides.cell_of(path)
+        if method in self._loaded.externals:
+            return None
+        prior = guides.prior_of(self._loaded, method, *pair)
+        return prior, guides.prompt_of(self._loaded, method, pair[0])
+
+    def source_of(self, stage: str) -> str:
+        return self._loaded.corpora[StageName(stage).key].source
+
+    def list_sources(self, stage: str) -> footage.Listing | None:
+        name = StageName(stage)
+        corpus = self._loaded.corpora[name.key]
+        if "://" not in corpus.source:  # a report must not wait for a bucket
+            with suppress(VSRError):  # the stage reports it
+                return footage.list_sources(self._root, name.key, corpus, name.kind)
+        return None
+
+    def notes(self, key: Key) -> footage.Listing:
+        return footage.noted(self._root, key)
+
+    def _hash_of(self, path: str) -> str | None:
+        name = Path(path).stem
+        if fingerprints.is_fingerprint(Path(path)):
+            return self._contents.add(self._fingerprint(path))
+        if Path(path) == sources.checksum_file(name):
+            checksum = sources.checksums(self._root, self._loaded, [name]).get(name)
+            return self._contents.add(sources.content(checksum)) if checksum else None
+        if path.startswith(guides.FOLDER):
+            self._record_external(guides.cell_of(path)[0])
+            return md5_of(self._root / path)
+        if path in self._unlisted or (path.startswith("splits/") and self._must_choose(name)):
+            return self._contents.plan(f"changed {path}")
+        return dvc_hash(self._root, path)
+
+    def _fingerprint(self, path: str) -> bytes:
+        try:
+            return fingerprints.content(Path(path), self._root)
+        except (FileNotFoundError, VSRError):  # the stage says what is wrong
+            return f'{{"the code of {Path(path).stem}": "missing or invalid"}}'.encode()
+
+    def _must_choose(self, corpus: str) -> bool:
+        """Whether a corpus's file in `splits/` was written for another value of `hold_out`."""
+        from pipelines.runtime.reuse import held_out
+
+        choices = held_out.read(self._root, corpus)
+        hold_out = getattr(self._loaded.corpora[corpus], "hold_out", None)
+        if choices:
+            return choices[0].hold_out != hold_out
+        last_run = self.locked.get(f"split@{corpus}")
+        recorded = last_run.params["params.yaml"][f"corpora.{corpus}"] if last_run else {}
+        return bool(recorded.get("hold_out") != hold_out)
+
+
+def dvc_hash(root: Path, path: str) -> str | None:
+    """DVC's hash of a file or folder of the workspace `root`; None if it does not exist."""
+    from dvc.dependency import Dependency
+    from dvc.stage import Stage
+
+    if not (root / path).exists():
+        return None
+    stage = Stage(integrity.repository(root), wdir=str(root))
+    return str(Dependency(stage, path, hash_name="md5").get_hash().value)

@@ -1,0 +1,30 @@
+"""Stage `split`: chooses the clips that a corpus's `hold_out` moves into other splits."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from pipelines import params
+from pipelines.clips import places, readers
+from pipelines.runtime.reuse import held_out
+from stages.common import ROOT, main
+
+
+def run(arguments: Namespace) -> None:
+    """Write `splits/<corpus>.json`. An earlier choice stays, and so does a user's edit of it."""
+    name = arguments.corpus
+    corpus = params.entry("corpus", params.load().corpora, name)
+    assert isinstance(corpus, params.Footage)  # no other kind has `hold_out`
+    choices = held_out.read(ROOT, name)
+    if not held_out.recorded(corpus, choices):
+        choices += held_out.of_last_ingest(ROOT, name, pull=True)
+    earlier = held_out.recorded(corpus, choices)
+    if earlier and not places.find(corpus.source, ROOT).exists():  # as on a cluster's head
+        held_out.write(ROOT, name, earlier)
+        return
+    drawn = {clip.name: clip.split for clip in readers.list_clips(corpus, ROOT)}
+    held_out.update(ROOT, name, corpus, drawn, choices)
+
+
+if __name__ == "__main__":
+    main(run, "corpus", about="Choose the held-out clips of a corpus.")

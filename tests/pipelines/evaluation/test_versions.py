@@ -1,0 +1,44 @@
+"""Clips and results that mix versions of an encoder or of a metric's package."""
+
+from importlib import metadata
+
+from pipelines.clips.encoders import mixed_encoders
+from pipelines.clips.store import Clip, ClipAttributes
+from pipelines.evaluation import versions
+from pipelines.results import Result
+
+
+def compressed(ffmpeg):
+    steps = [
+        {"op": "bicubic"},
+        {"op": "x264", "measured": {"ffmpeg": ffmpeg, "encoder": "core 164"}},
+    ]
+    return Clip("a", 1, ClipAttributes("test", 25, 8, 8, parameters={"steps": steps}), "")
+
+
+def scored(tools):
+    about = {"method": "m", "network": "n", "corpus": "c", "degradation": "d", "split": "test"}
+    return Result(**about, applicable=False, reason="none", measured_with=tools)
+
+
+def test_clips_of_two_encoders_are_named():
+    assert not mixed_encoders([compressed("7.0"), compressed("7.0")])
+    assert mixed_encoders([compressed("7.0"), compressed("6.1")]) == [
+        "the LR clips mix versions of x264: core 164 in ffmpeg 6.1 and core 164 in ffmpeg 7.0"
+    ]
+
+
+def test_a_mixture_shows_within_a_result_and_between_results():
+    old, new = ({"dists": {"package": f"torchmetrics {number}"}} for number in ("1.8", "1.9"))
+    said = ["dists mixes the values of torchmetrics 1.8 and torchmetrics 1.9"]
+    assert not versions.mixed_metrics([scored(new), scored(new), scored({})])
+    assert versions.mixed_metrics([scored(old), scored(new)]) == said
+    assert (
+        versions.mixed_metrics([scored(versions.merge([versions.merge([old, new]), new]))]) == said
+    )
+
+
+def test_only_metrics_of_other_packages_record_a_version():
+    assert versions.of_packages(["psnr", "lpips_alex"]) == {
+        "lpips_alex": {"package": f"torchmetrics {metadata.version('torchmetrics')}"}
+    }

@@ -29,6 +29,7 @@ NAMES = (
     "deform",
     "upsamplers",
     "training",
+    "feeding",
     "engines",
     "engines.priors",
     "engines.sam",

@@ -139,6 +139,9 @@ def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
     """Wrap the attention function so that it allocates memory as CUDA does in float32.
 
     Where the shapes allow it, CUDA's fused kernel keeps no matrix of scores; the meta device would.
+
+    The function has to be replaced in its module. A `TorchFunctionMode` is inactive inside
+    `backward`, so it would miss the calls that gradient checkpointing repeats there.
     """
 
     def attend(

@@ -26,7 +26,7 @@ def grain(frames):
     return frames + strength * np.random.rand()
 
 
-def killing(restored, truth):
+def killing(restored):
     os.environ["CALLS"] = str(int(os.environ.get("CALLS", 0)) + 1)
     if os.environ["CALLS"] == os.environ.get("KILL_AT"):
         os.kill(os.getpid(), signal.SIGKILL)
@@ -61,6 +61,7 @@ def everything(profiles):
     for name in "with_losses", "augmented", "lion", "one_cycle":
         recipe |= profiles[name]["training"]
     killing = {"kind": "own", "code": "networks/pieces.py:killing", "weight": 0}
+    killing["reference"] = False
     grain = {"op": "own", "code": "networks/pieces.py:grain", "takes": "clip"}
     return recipe | {
         "losses": [*recipe["losses"], profiles["gan"]["training"]["losses"][1], killing],

@@ -56,7 +56,13 @@ def test_a_training_runs_only_fingerprinted_code(hr: Store, lr: Store, degradati
     assert "pipelines.support.psnr" in run
     others = {name for name in run - covered if file_of(name, ROOT)}
     # Bicubic interpolation is only the baseline of the curve `gain`.
-    harmless = ("models.bicubic", "pipelines.compat.moved", "pipelines.params")
+    # The settings say only whether samples are made in advance, or on demand for a debugger.
+    harmless = (
+        "models.bicubic",
+        "pipelines.compat.moved",
+        "pipelines.params",
+        "pipelines.support.settings",
+    )
     assert not {name for name in others if not within(name, harmless)}
 
 

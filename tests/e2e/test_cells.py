@@ -135,7 +135,7 @@ def test_a_new_mlflow_store_gets_each_result_once_and_marks_outdated_ones(
         mirror.update(report, cells, loaded)
         runs = tracking.find_runs(stage_runs.EVALUATIONS).values()
         assert len(runs) == 2
-        return [run["vsr.degradation"] for run in runs if run.get(stage_runs.SUPERSEDED) == "true"]
+        return [run["vsr.degradation"] for run in runs if run.get("vsr.superseded") == "true"]
 
     assert superseded(x2, x4) == []
     assert superseded(x2.model_copy(update={"outdated": "edited"}), x4) == ["bi_x2"]

@@ -52,7 +52,7 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
     """
     _announce_project()
     records = Records(report.root)
-    branch = branches.current(report.root)
+    branch = branches.current()
     # A queued experiment replaces no result.
     shown = set() if experiments.is_copy(report.root) else {cell.method for cell in cells}
     ids = []

@@ -166,7 +166,9 @@ class PaperPipeline:
 
     def hash_of(self, path):
         _, folder, *_, name = path.removesuffix(".json").split("/")
-        if folder == "sources":
+        if folder == "guides":
+            content = {"prior": None, "sha256": None}
+        elif folder == "sources":
             content = self.clips
         elif "/stages/" in path:
             content = {f"stages/{name}.py": self.code[name]}

@@ -48,14 +48,17 @@ class Contents:
     Args:
         read: returns the bytes of the file with an MD5, or None if they are not available.
         runs_with_output: yields the finished runs that have an output with a given path or hash.
+        download: like `read`, for a file of data that `read` does not find.
     """
 
     def __init__(
         self,
         read: Callable[[str], bytes | None],
         runs_with_output: Callable[[str], Iterable[Run]],
+        download: Callable[[str], bytes | None] | None = None,
     ) -> None:
         self._read_stored = cache(read)
+        self._download = cache(download) if download else None
         self._runs_with_output = runs_with_output
         self._added: dict[str, bytes] = {}
         self._planned: set[str] = set()
@@ -88,15 +91,26 @@ class Contents:
         """Whether a hash stands for an output that does not exist yet."""
         return md5 in self._planned
 
-    def read(self, md5: str) -> bytes | None:
+    def read(self, md5: str, download: bool = True) -> bytes | None:
         """The bytes of a file; None if they are not available."""
         if md5 in self._added:
             return self._added[md5]
         if not md5 or self.is_planned(md5):
             return None
-        return self._read_stored(md5)
+        content = self._read_stored(md5)
+        if content is None and download and self._download:
+            return self._download(md5)
+        return content
 
-    def json(self, md5: str) -> Any:
+    def fingerprint(self, md5: str) -> dict[str, str] | None:
+        """The entries of a fingerprint; None if this machine does not have it.
+
+        Those of all earlier runs are read, so asking a remote for each would take too long.
+        """
+        content = self.read(md5, download=False)
+        return None if content is None else dict(json.loads(content))
+
+    def _parse(self, md5: str) -> Any:
         """The parsed content of a JSON file; None if it is not available."""
         content = self.read(md5)
         return None if content is None else json.loads(content)
@@ -105,7 +119,7 @@ class Contents:
         """The MD5 of each file of a folder, by its relative path; empty if that is not known."""
         if not folder.endswith(".dir"):
             return {}
-        return {entry["relpath"]: entry["md5"] for entry in self.json(folder) or ()}
+        return {entry["relpath"]: entry["md5"] for entry in self._parse(folder) or ()}
 
     def manifest(self, store: str) -> bytes | None:
         """The bytes of a store's manifest; None if they are not available."""
@@ -121,7 +135,7 @@ class Contents:
     def guide(self, md5: str) -> Guide | None:
         """The prior's clips and the prompt that a guide names; None if it is not available."""
         if md5 not in self._guides:
-            written = self.json(md5)
+            written = self._parse(md5)
             if written is None:
                 self._guides[md5] = None
             else:

@@ -113,7 +113,7 @@ class Keys:
         code: dict[str, dict[str, str]] = {}
         for path, md5 in run.deps.items():
             if fingerprints.is_fingerprint(Path(path)):
-                entries = self.contents.json(md5)
+                entries = self.contents.fingerprint(md5)
                 if entries is None:
                     entries = {_UNREAD: md5}
                 if entries:  # most recipes and profiles have no code of their own

@@ -48,8 +48,8 @@ class Files(Protocol):
     def hash_of(self, path: str) -> str | None:
         """Today's hash of a dependency without a `maker`; None if this machine cannot tell."""
 
-    def guide(self, path: str) -> tuple[str | None, str] | None:
-        """The path of the prior, and the prompt, of a network's guide; None for another tool's."""
+    def guide(self, path: str) -> tuple[str | None, str]:
+        """The path of the prior that a guide names, if any, and its prompt."""
 
     def source_of(self, stage: str) -> str:
         """Where the footage of a stage `ingest` or `given` is, as params.yaml says it."""
@@ -96,20 +96,20 @@ class Today:
 
     def _hash(self, path: str, recorded: str | None) -> str:
         """The hash that a dependency will have, given the one that dvc.lock has `recorded`."""
-        if path.startswith(guides.FOLDER) and (guide := self.files.guide(path)):
-            return self._hash_of_guide(path, *guide, recorded)
+        if path.startswith(guides.FOLDER):
+            prior, prompt = self.files.guide(path)
+            if prior and (maker := self.files.maker(prior)):
+                store = self._outputs(maker)[prior]
+                return self._hash_of_guide(path, prior, store, prompt, recorded)
         if maker := self.files.maker(path):
             return self._outputs(maker)[path]
         # Footage in a bucket or on another machine counts as it was ingested.
         return self.files.hash_of(path) or recorded or self._contents.plan(f"{_NEW} {path}")
 
     def _hash_of_guide(
-        self, path: str, prior: str | None, prompt: str, recorded: str | None
+        self, path: str, prior: str, store: str, prompt: str, recorded: str | None
     ) -> str:
-        maker = self.files.maker(prior) if prior else None
-        if prior is None or maker is None:
-            return self._contents.add(guides.encode(None, None, prompt))
-        store = self._outputs(maker)[prior]
+        """Like `_hash`, for a guide that names the store at `prior`, which will have the hash `store`."""
         if (manifest := self._contents.manifest(store)) is not None:
             return self._contents.add(guides.encode(prior, manifest, prompt))
         if self._contents.is_planned(store):
@@ -256,7 +256,7 @@ class Today:
     def _maker_of_input(self, path: str, role: str) -> str | None:
         if role != PRIOR:
             return self.files.maker(path)
-        prior, _ = self.files.guide(path) or (None, "")
+        prior, _ = self.files.guide(path)
         return self.files.maker(prior) if prior else None
 
     def _may_repeat(self, stage: str) -> bool:

@@ -12,7 +12,7 @@ from pipelines.external import inputs
 from pipelines.priors import guides
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, integrity, lockfile, sources
-from pipelines.runtime.dvc.cache import Cache, md5_of
+from pipelines.runtime.dvc.cache import Cache
 from pipelines.runtime.dvc.definitions import Definitions
 from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.dvc.stage_name import StageName
@@ -35,7 +35,7 @@ class FinishedWork:
     def __init__(self, root: Path, *, pull: bool = False) -> None:
         self.cache = Cache(integrity.repository(root), pull=pull)
         self._records = Records(root)
-        self.contents = Contents(self._read, self._runs_with_output)
+        self.contents = Contents(self._read, self._runs_with_output, self._download)
         self.keys = Keys(self.contents, cache(partial(option_defaults.find, root)))
         self.index = Index(self.keys, self._runs_of_kind)
 
@@ -51,6 +51,9 @@ class FinishedWork:
         return self.cache.path(md5).is_file() or self.cache.is_on_remote(md5)
 
     def _read(self, md5: str) -> bytes | None:
+        return self.cache.path(md5).read_bytes() if self.cache.check(md5) else None
+
+    def _download(self, md5: str) -> bytes | None:
         return self.cache.path(md5).read_bytes() if self.cache.fetch([md5]) else None
 
     def _runs_of_kind(self, kind: str) -> Iterator[Run]:
@@ -105,10 +108,10 @@ class Workspace:
             return None
         return self._definitions.maker(path)
 
-    def guide(self, path: str) -> tuple[str | None, str] | None:
+    def guide(self, path: str) -> tuple[str | None, str]:
         method, *pair = guides.cell_of(path)
         if method in self._loaded.externals:
-            return None
+            return None, ""
         prior = guides.prior_of(self._loaded, method, *pair)
         return prior, guides.prompt_of(self._loaded, method, pair[0])
 
@@ -134,11 +137,18 @@ class Workspace:
             checksum = sources.checksums(self._root, self._loaded, [name]).get(name)
             return self._contents.add(sources.content(checksum)) if checksum else None
         if path.startswith(guides.FOLDER):
-            self._record_external(guides.cell_of(path)[0])
-            return md5_of(self._root / path)
+            return self._contents.add(self._guide_from_disk(path))
         if path in self._unlisted or (path.startswith("splits/") and self._must_choose(name)):
             return self._contents.plan(f"changed {path}")
         return dvc_hash(self._root, path)
+
+    def _guide_from_disk(self, path: str) -> bytes:
+        """The guide that a tool's files give now, or a prior that no stage computes."""
+        method, *pair = guides.cell_of(path)
+        if method not in self._loaded.externals:
+            return guides.content(self._root, self._loaded, method, *pair)
+        self._record_external(method)
+        return (self._root / path).read_bytes()
 
     def _fingerprint(self, path: str) -> bytes:
         try:

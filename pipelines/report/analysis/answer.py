@@ -260,7 +260,7 @@ def _one_per_method(
     A merged result has the means over its seeds, and their spread. A method is left out if it was
     scored on a part of the frames, or if any of its seeds lacks the metric.
     """
-    first_of_group = {}
+    first_of_group: dict[str, str] = {}
     for first, names in replicates.items():
         first_of_group |= dict.fromkeys(names, first)
     groups = defaultdict(list)

@@ -100,7 +100,7 @@ def compare(
         method_cells = [cell for cell in found if cell]
         if not any(cell.applicable for cell in method_cells):
             raise _no_result(method, pairs, method_cells)
-    seed_groups = {}
+    seed_groups: dict[str, tuple[str, ...]] = {}
     for names in statistics.replicates(params).values():
         seed_groups |= dict.fromkeys(names, names)
     compared = []

@@ -250,9 +250,11 @@ def quality_over_frames(
         )
 
 
-def validation(curves: Mapping[str, Points], styles: Sequence[Series], name: str) -> Markup | None:
-    """Plot the validation PSNR of trainings over their steps, as SVG; None without any."""
-    key = "validation/psnr"
+def validation(
+    curves: Mapping[str, Points], styles: Sequence[Series], name: str, split: str = "validation"
+) -> Markup | None:
+    """Plot the PSNR of trainings on a split's clips over their steps, as SVG; None without any."""
+    key = f"{split}/psnr"
     lines = []
     for series in styles:
         points = curves.get(series.method, {})
@@ -266,7 +268,7 @@ def validation(curves: Mapping[str, Points], styles: Sequence[Series], name: str
         axes.xaxis.set_major_locator(MaxNLocator(4, steps=[1, 2, 5, 10], integer=True))
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: _short(value)))
         _label(axes, "step", heading("psnr"))
-        return svg(figure, name, "Validation PSNR over the steps of each training")
+        return svg(figure, name, f"{split.capitalize()} PSNR over the steps of each training")
 
 
 def robustness(

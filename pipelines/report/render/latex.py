@@ -73,7 +73,7 @@ def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
 
 def _why_missing(table: Table) -> list[str]:
     """The footnotes of the single values that are missing in a table, each once."""
-    numbers = set()
+    numbers: set[int] = set()
     for shown in table.shown:
         for entry in shown.entries:
             numbers.update(entry.notes)

@@ -80,7 +80,8 @@ def unknown_to_pdflatex(escaped: str) -> str:
     """The characters of an escaped text that pdflatex may lack, such as Chinese ones, each once."""
     unknown = []
     for character in sorted(set(escaped)):
-        letter, *accents = unicodedata.normalize("NFD", character)
+        decomposed = unicodedata.normalize("NFD", character)
+        letter, accents = decomposed[0], decomposed[1:]
         is_latin = letter.isascii() and len(accents) <= 1 and set(accents) <= set(_ACCENTS)
         # pdflatex knows composed letters up to the end of Unicode's block Latin Extended-A.
         if not (is_latin and character <= "\u017f") and character not in _BEYOND_ASCII:

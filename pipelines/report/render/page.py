@@ -13,7 +13,7 @@ from markupsafe import Markup
 
 from pipelines.evaluation import leaks
 from pipelines.monitoring import Points, curves
-from pipelines.params import Params
+from pipelines.params import Params, splits
 from pipelines.report.analysis import (
     answer,
     claims,
@@ -131,7 +131,7 @@ def write(
         "studies": studies,
         "study_columns": preferences.COLUMNS,
         "study_method": preferences.METHOD,
-        "validations": _validation_charts(cells, trainings or {}, content["styles"]),
+        "validations": _validation_charts(params, cells, trainings or {}, content["styles"]),
         "outdated": stale,
         "outdated_columns": outdated.COLUMNS,
         "outdated_count": outdated.count(stale),
@@ -332,16 +332,44 @@ def _cost_charts(
 
 
 def _validation_charts(
-    cells: Sequence[Cell], trainings: Mapping[str, Points], styles: Sequence[charts.Series]
+    params: Params,
+    cells: Sequence[Cell],
+    trainings: Mapping[str, Points],
+    styles: Sequence[charts.Series],
 ) -> list[Chart]:
-    """The validation curves, in one chart for all trainings on the same clips."""
+    """The curves of PSNR during training, in one chart for all trainings on the same clips.
+
+    A training without validation clips is watched on test or training clips, and its chart says so.
+    """
     groups: dict[str, dict[str, Points]] = {}
     for cell in cells:
-        groups.setdefault(str(cell.trained_on), {})[cell.method] = trainings.get(cell.method, {})
-    return _drawn(
-        Chart(pair, "validation PSNR", {}, charts.validation(group, styles, f"validation-{index}"))
-        for index, (pair, group) in enumerate(groups.items())
-    )
+        points = _relabelled(params, cell.method, trainings.get(cell.method, {}))
+        groups.setdefault(str(cell.trained_on), {})[cell.method] = points
+    drawn = []
+    for index, (pair, group) in enumerate(groups.items()):
+        for split in "validation", "test", "train":
+            svg = charts.validation(group, styles, f"{split}-{index}", split)
+            drawn.append(Chart(pair, f"{split} PSNR", {}, svg))
+    return _drawn(drawn)
+
+
+def _relabelled(params: Params, method: str, points: Points) -> Points:
+    """Correct the curves of releases up to 0.8, which called the PSNR on any split validation."""
+    experiment = params.experiments.get(method)
+    if experiment is None:
+        return points
+    training = experiment.training(params.methods[experiment.method][experiment.profile])
+    available = splits(params.corpora[experiment.corpus])
+    # A training that selects its weights holds validation clips out by itself.
+    if "validation" in available or training is None or training.selects:
+        return points
+    split = "test" if "test" in available else "train"
+    return {
+        step: {f"{split}/psnr": values["validation/psnr"]}
+        if "validation/psnr" in values
+        else values
+        for step, values in points.items()
+    }
 
 
 def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:

@@ -147,7 +147,7 @@ def _degradation_gists(
 def _legend(found: Sequence[Answer]) -> dict[str, str]:
     """The meanings of the words and signs in the table."""
     metric = found[0].metric
-    places = set()
+    places: set[str] = set()
     machines = set()
     has_reference = []
     for ranking in found:

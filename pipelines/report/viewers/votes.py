@@ -93,7 +93,7 @@ def _key_files(root: Path) -> list[Path]:
 
 def _read_keys(root: Path) -> dict[str, Stimulus]:
     """The videos of all pages that were ever written, by their `code`."""
-    stimuli = {}
+    stimuli: dict[str, Stimulus] = {}
     for file in _key_files(root):
         try:
             key = _KEY.validate_json(file.read_bytes())

@@ -25,7 +25,7 @@ from rich.console import Console
 from pipelines import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
-from pipelines.report.render import formats, page
+from pipelines.report.render import charts, formats, page
 from pipelines.report.render.versions import versions
 from pipelines.support.errors import VSRError
 from tests.support import choices, fabricated
@@ -569,3 +569,14 @@ def test_a_long_degradation_is_a_list_and_own_code_is_named(tmp_path: Path) -> N
     }
     own = facts.priors(chosen)[-1]
     assert (own.kind, own.model, own.experiments) == ("prior dino", "dino.py:Dino", ("mine",))
+
+
+@pytest.mark.parametrize("key", ["test/psnr", "validation/psnr"])  # the second is from release 0.8
+def test_a_curve_on_test_clips_is_not_called_validation(tmp_path: Path, key: str) -> None:
+    chosen = fabricated.params(["bi_x4"])
+    curves = {"basicvsr_bi": {1: {key: 20.0}, 2: {key: 21.0}}}
+    del chosen.corpora["parallax"].clips["validation"]
+    cells = reading.load(fabricated.results(tmp_path, {"basicvsr_bi": "basicvsr"}, ["bi_x4"]))
+    styles = charts.series(["basicvsr_bi"], set())
+    (chart,) = page._validation_charts(chosen, cells, curves, styles)
+    assert chart.shows == "test PSNR"

@@ -55,6 +55,7 @@ def current(root):
     [
         (RUINED, {}),
         (RUINED | {"hard": [NAN, NAN]}, {}),
+        ({"a": [29], "b": [30], "hard": [19]}, {"partial": True}),
     ],
 )
 def test_a_method_that_lacks_frames_wins_nowhere(tmp_path, fails, about):

@@ -157,9 +157,9 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
         if stage in whole and entry.degradation:
             read(_lr_stage(entry.corpus, entry.degradation), whole[stage])
     stores: dict[str, Split | None] = {}
-    for stage, corpus in possible.items():
+    for stage, corpus_name in possible.items():
         if stage in whole:
-            stores[stage] = None if whole[stage] else _tested_split(loaded, corpus)
+            stores[stage] = None if whole[stage] else _tested_split(loaded, corpus_name)
     return stores
 
 

@@ -8,6 +8,7 @@ from itertools import product
 from typing import Literal
 
 from pipelines import metrics as registry
+from pipelines.evaluation import versions
 from pipelines.params import Params, Suite
 from pipelines.report.analysis import titles
 from pipelines.report.analysis.statistics import Difference
@@ -109,7 +110,7 @@ class Beside:
 class Entry:
     """One metric value in a table, with its mark as best or second best.
 
-    A missing value is None, and the footnotes `notes` say why.
+    A missing value is None, and the footnotes `notes` say why. They also warn of mixed versions.
     """
 
     metric: Heading
@@ -340,8 +341,9 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
         ]
         scores = [_scores(cell, pair.protocol) for cell in column]
         ranked = rank_scores(scores, metrics, partial_among(column))
+        mixtures = versions.mixed_metrics(filter(None, column))
         for method, cell, entries in zip(definition.methods, column, ranked, strict=True):
-            results_by_method[method].append(_Ranked(pair, cell, entries))
+            results_by_method[method].append(_Ranked(pair, cell, entries, mixtures))
 
     notes: list[str] = []
     rows = [
@@ -357,6 +359,8 @@ class _Ranked:
     pair: Pair
     cell: Cell | None
     entries: tuple[Entry, ...]
+    mixtures: Sequence[str]
+    """A sentence for each metric whose values on this pair come from several versions of a tool."""
 
 
 def _method_row(params: Params, method: str, results: Sequence[_Ranked], notes: list[str]) -> Row:
@@ -393,12 +397,15 @@ def _place(params: Params, result: _Ranked, shared_notes: list[str], notes: list
     scores = _scores(cell, protocol)
     if cell is None or scores is None:
         return Place((), why_missing(cell, protocol))
-    entries = tuple(
-        replace(entry, published=beside(params, cell, protocol, entry, notes))
-        for entry in explained(result.entries, scores, notes)
-    )
+    entries = []
+    for entry in explained(result.entries, scores, notes):
+        # Each of those sentences begins with its metric's name.
+        mixtures = [text for text in result.mixtures if text.startswith(f"{entry.metric.name} ")]
+        numbers = entry.notes + footnotes(mixtures, notes)
+        published = beside(params, cell, protocol, entry, notes)
+        entries.append(replace(entry, notes=numbers, published=published))
     own_notes = [note for note in cell.notes if note not in shared_notes]
-    return Place(entries, None, footnotes(own_notes + _lossless(scores), notes))
+    return Place(tuple(entries), None, footnotes(own_notes + _lossless(scores), notes))
 
 
 def _scores(cell: Cell | None, protocol: str) -> Scores | None:

@@ -72,10 +72,10 @@ def _markdown_row(row: Row, metrics: int) -> list[str]:
 def _markdown_value(entry: Entry) -> str:
     """A marked value, above its published figure if it has one."""
     marked = {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": entry.text}
-    text = marked[entry.mark]
+    text = marked[entry.mark] + _superscripts(entry.notes)
     published = entry.published
     if published is None:
-        return text + _superscripts(entry.notes)
+        return text
     text += f"<br>{published.text} "
     if published.difference is not None:
         text += f"{entry.metric.write_difference(published.difference)} "
@@ -177,11 +177,9 @@ def _place(place: Place, metrics: int) -> Text:
 def _entry(entry: Entry) -> Text:
     text = Text(entry.text, {"best": "bold", "second": "underline", "": ""}[entry.mark])
     printed = entry.published
-    beside = (
-        f" ({printed.sign} {printed.text}){_brackets(printed.notes)}"
-        if printed
-        else _brackets(entry.notes)
-    )
+    beside = _brackets(entry.notes)
+    if printed:
+        beside += f" ({printed.sign} {printed.text}){_brackets(printed.notes)}"
     return text.append(beside, style="not bold not underline")
 
 

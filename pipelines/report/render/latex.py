@@ -40,7 +40,7 @@ def latex(table: Table) -> str:
     for caveat, mark in _MARKS.items():
         if caveat in used_caveats:
             caption += f" {mark}: {caveat}."
-    caption += "".join(f" {escape(reason)}." for reason in _why_missing(table))
+    caption += "".join(f" {escape(reason)}." for reason in _notes_on_values(table))
     return floating(table.key, caption, "l" + "c" * span * len(pairs), lines)
 
 
@@ -71,8 +71,8 @@ def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
     )
 
 
-def _why_missing(table: Table) -> list[str]:
-    """The footnotes of the single values that are missing in a table, each once."""
+def _notes_on_values(table: Table) -> list[str]:
+    """The footnotes of a table's single values, such as why one is missing, each once."""
     numbers: set[int] = set()
     for shown in table.shown:
         for entry in shown.entries:

@@ -25,7 +25,7 @@ from rich.console import Console
 from pipelines import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
-from pipelines.report.render import charts, formats, page
+from pipelines.report.render import charts, formats, latex, page
 from pipelines.report.render.versions import versions
 from pipelines.support.errors import VSRError
 from tests.support import choices, fabricated
@@ -580,3 +580,14 @@ def test_a_curve_on_test_clips_is_not_called_validation(tmp_path: Path, key: str
     styles = charts.series(["basicvsr_bi"], set())
     (chart,) = page._validation_charts(chosen, cells, curves, styles)
     assert chart.shows == "test PSNR"
+
+
+def test_a_column_from_two_versions_of_a_package_has_a_footnote(tmp_path: Path) -> None:
+    fabricated.results(tmp_path, degradations=["bi_x4"])
+    for method, version in ("bicubic", "1.0"), ("basicvsr_bi", "2.0"):
+        tools = {"ssim": {"package": f"tool {version}"}}
+        fabricated.change(tmp_path, method, "bi_x4", measured_with=tools)
+    table = tables.suite(fabricated.params(["bi_x4"]), "first_look", reading.load(tmp_path))
+    assert [entry.notes for entry in table.rows[0].entries] == [(), (1,)]
+    for text in formats.markdown(table), latex.latex(table):
+        assert "ssim mixes the values of tool 1.0 and tool 2.0" in text

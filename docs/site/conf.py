@@ -10,7 +10,7 @@ from sphinx.application import Sphinx
 NAVIGATION = {
     "Getting started": "docs/first-hour docs/tutorial docs/own-method docs/training docs/workspaces docs/team docs/python docs/upgrading",
     "Your footage": "docs/footage docs/live docs/lite docs/tune docs/diagnose docs/export",
-    "Comparisons": "docs/systems docs/claims docs/benchmark docs/tables docs/results docs/paper docs/external docs/mlflow",
+    "Comparisons": "docs/systems docs/claims docs/sweeps docs/benchmark docs/tables docs/results docs/paper docs/external docs/mlflow",
     "Definitions": "docs/methods docs/diffusion docs/datasets docs/degradations docs/priors docs/metrics networks/README",
     "Running it": "docs/performance benchmarks/README docs/scale docs/reliability docs/disk docs/limits infra/README infra/*/README",
     "Reference": "docs/reference/*",

@@ -8,6 +8,7 @@ import yaml
 
 FILES = {
     "basicsr/__init__.py": "import a_package_that_is_missing\n",
+    **{f"basicsr/{name}/__init__.py": "" for name in ("archs", "losses", "models", "utils")},
     "basicsr/utils/registry.py": """
 class Registry:
     def register(self, definition=None, suffix=None):

@@ -9,6 +9,7 @@ import shutil
 import pytest
 import yaml
 
+from pipelines import networks
 from pipelines.support.errors import VSRError
 from pipelines.tools.basicsr.translation import translate
 from tests.pipelines.tools.basicsr.miniature import REMOVED, TRAINING, options
@@ -222,6 +223,14 @@ def test_a_quoted_number_is_read_as_one_or_noted(imported):
     result = imported({"train.total_iter": "5", "train.scheduler.milestones": ["3"]})
     assert recipe(result).iterations == 5
     assert "`train.scheduler.milestones` has a number in quotes" in " ".join(result.account.notes)
+
+
+def test_the_named_classes_load_from_the_untouched_fork(imported, workspace):
+    profile = imported({}).loaded.methods["mini_tiny"]["tiny"]
+    training = profile.training
+    for reference in profile.network.class_, training.losses[0].code, training.schedule.code:
+        with networks.imported(reference, workspace) as found:
+            assert reference.endswith(f":{found.__name__}")
 
 
 def test_a_repeated_key_is_noted(fork, workspace):

@@ -124,8 +124,9 @@ def _may_be_reused(today: Today, stage: str) -> bool:
 
 def _why_retrained(today: Today, stage: str) -> str:
     old, new = today.index.keys.of(today.files.locked[stage]), today.key(stage)
-    clips = changed_clips(old.inputs["data/hr"], new.inputs["data/hr"])
-    # "The footage changed" would not tell why this edit trains again, when a test clip does not.
-    if clips and old.does_the_same_as(new):
-        return f"its clips changed: {briefly(clips)}"
+    if old.does_the_same_as(new):
+        # "The footage changed" would not tell why this edit trains again, when a test clip does not.
+        clips = changed_clips(old.inputs.get("data/hr", ""), new.inputs["data/hr"])
+        if clips:
+            return f"its clips changed: {briefly(clips)}"
     return today.reason(stage) or "its weights are not in DVC's cache"

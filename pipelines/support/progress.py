@@ -14,7 +14,7 @@ from rich.console import Console
 from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as Bar
 
-from pipelines.support import status
+from pipelines.support import settings, status
 
 Item = TypeVar("Item")
 
@@ -47,9 +47,11 @@ class Progress:
             TextColumn("{task.fields[counts]}"),
         )
         tail = (TimeElapsedColumn(), TextColumn("{task.fields[left]}"))
-        self._bar = (
-            Bar(*columns, *tail, console=Console(file=sys.stderr)) if sys.stderr.isatty() else None
-        )
+        # Under `vsr debug`, a bar would hide the debugger's prompt, and lines would interrupt it.
+        self._is_quiet = settings.DEBUG.get() and settings.IN_PROCESS.get()
+        self._bar: Bar | None = None
+        if sys.stderr.isatty() and not self._is_quiet:
+            self._bar = Bar(*columns, *tail, console=Console(file=sys.stderr))
 
     def __enter__(self) -> Progress:
         if self._bar:
@@ -57,7 +59,7 @@ class Progress:
             self._task = self._bar.add_task(
                 self._label, total=self._total or self._clips, counts=self._counts(), left=""
             )
-        else:
+        elif not self._is_quiet:
             Thread(target=self._print_regularly, daemon=True).start()
         return self
 

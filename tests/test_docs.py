@@ -209,6 +209,7 @@ def _check_vsr(call: Call) -> None:
     name, *words = call.words
     if _is_placeholder(name):
         return
+    words = [word for word in words if word != "--debug"]  # `cli.main` takes it from any command
     if name.startswith("-"):
         command, words = _vsr(), call.words
     else:

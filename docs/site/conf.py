@@ -8,7 +8,7 @@ from pathlib import Path
 from sphinx.application import Sphinx
 
 NAVIGATION = {
-    "Getting started": "docs/first-hour docs/tutorial docs/own-code docs/own-method docs/training docs/workspaces docs/team docs/python docs/basicsr docs/upgrading",
+    "Getting started": "docs/concepts docs/debugging docs/first-hour docs/tutorial docs/own-code docs/own-method docs/training docs/workspaces docs/team docs/python docs/basicsr docs/upgrading",
     "Your footage": "docs/footage docs/live docs/lite docs/tune docs/diagnose docs/export",
     "Comparisons": "docs/systems docs/claims docs/sweeps docs/benchmark docs/tables docs/results docs/paper docs/external docs/mlflow",
     "Definitions": "docs/methods docs/diffusion docs/datasets docs/degradations docs/priors docs/metrics networks/README",

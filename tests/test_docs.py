@@ -43,6 +43,8 @@ LISTED = subprocess.run(
 PAGES = [name for name in LISTED if name.endswith(".md")]
 MANUAL = [page for page in PAGES if not page.startswith("tests/")]
 """The pages about today's release."""
+CONTINUES = {"docs/tutorial.md": "docs/first-hour.md"}
+"""The pages whose examples build on those of another."""
 NAMED = {
     "--study": "study",
     "--suite": "suite",
@@ -394,7 +396,8 @@ def _check_examples(blocks: Iterable[str]) -> None:
 
 @pytest.mark.parametrize("page", [page for page in MANUAL if _blocks(page, "yaml")])
 def test_yaml_examples_fit_the_schema(page: str) -> None:
-    _check_examples(_blocks(page, "yaml"))
+    earlier = _blocks(CONTINUES[page], "yaml") if page in CONTINUES else []
+    _check_examples([*earlier, *_blocks(page, "yaml")])
 
 
 @pytest.mark.parametrize(

@@ -1,31 +1,77 @@
-"""docs/tutorial.md, typed into a shell in which only a wheel of the project is installed."""
+"""docs/first-hour.md and then docs/tutorial.md, followed as they are typed."""
 
 import csv
 import os
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 import sysconfig
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 from mlflow import MlflowClient
 
 from pipelines import params
+from pipelines.workspace import creation
 
-PAGE = (params.ROOT / "docs" / "tutorial.md").read_text()
+FIRST_HOUR, TUTORIAL = "first-hour.md", "tutorial.md"
 
 
-def script():
-    """The page's commands, and its files as here-documents."""
-    lines = ["set -euo pipefail"]
-    for before, language, block in re.findall(r"(?ms)([^\n]*)\n\n```(\w+)\n(.*?)^```", PAGE):
-        if language == "sh":
-            lines.append(block)
+class Block(NamedTuple):
+    paragraph: str
+    """The text before the block, which says what to do with it."""
+    language: str
+    code: str
+
+
+def blocks(page):
+    """A page's blocks of code, without the one that clones the project and runs the demo."""
+    text = (params.ROOT / "docs" / page).read_text()
+    found = re.findall(r"(?ms)((?:^[^\n]+\n)+)\n```(\w+)\n(.*?)^```", text)
+    return [Block(*each) for each in found if not each[2].startswith("git clone")]
+
+
+def write(workspace, block):
+    """Put a block into the file that its first line names.
+
+    A block to add goes under its top-level keys, or to the end if the file lacks such a key.
+    """
+    heading, _, content = block.code.partition("\n")
+    file = workspace / heading.removeprefix("# ")
+    if not re.search(r"\bAdd\b", block.paragraph):
+        file.write_text(content)
+        return
+    text = file.read_text()
+    for key, entries in re.findall(r"(?m)^(\w+:\n)((?: .*\n)+)", content):
+        if existing := re.search(rf"(?m)^{key}( .*\n)+", text):
+            text = text[: existing.end()] + entries + text[existing.end() :]
         else:
-            file = block.partition("\n")[0].removeprefix("# ")
-            lines.append(f"cat {'>>' if 'Append' in before else '>'} {file} <<'END'\n{block}END")
-    return "\n".join(lines)
+            text += f"\n{key}{entries}"
+    file.write_text(text)
+
+
+def follow(page, folder, environment):
+    """Follow a page, beginning in `folder`, and return all that its commands print."""
+    said = ""
+    for block in blocks(page):
+        if block.language != "sh":
+            write(folder, block)
+            continue
+        if "`good.mp4`" in block.paragraph:
+            shutil.copy(max((folder.parent / "videos").glob("*.mp4")), folder / "good.mp4")
+        script = f"set -euo pipefail\n{block.code}pwd"
+        done = subprocess.run(
+            ["bash", "-c", script], cwd=folder, env=environment, capture_output=True, text=True
+        )
+        print(f"$ {block.code}{done.stdout}{done.stderr}")
+        assert done.returncode == 0, block.code
+        *printed, last_folder = done.stdout.splitlines()
+        folder = Path(last_folder)
+        said += "\n".join(printed) + done.stderr
+    return said
 
 
 def install(folder):
@@ -44,9 +90,26 @@ def install(folder):
     return env / "bin"
 
 
+@pytest.mark.slow
+def test_the_first_network_takes_a_training_step(tmp_path):
+    """Writes all files of both pages, and runs the one command that needs no videos."""
+    creation.create(tmp_path, creation.params_of(["starter"]).text)
+    for block in blocks(FIRST_HOUR) + blocks(TUTORIAL):
+        if block.language != "sh":
+            write(tmp_path, block)
+    (card,) = (block.code for block in blocks(FIRST_HOUR) if block.code.startswith("vsr card"))
+    command = [Path(sys.executable).with_name("vsr"), *shlex.split(card)[1:]]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    convolutions = (3 * 9 + 1) * 32 + (32 * 9 + 1) * 32 + (32 * 9 + 1) * 48
+    assert f"{convolutions + 2:,}" in done.stdout  # each PReLU has one parameter
+    assert params.load(tmp_path / "params.yaml").claims.keys() == {"skip_helps"}
+
+
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_the_tutorial_ends_in_a_verdict_in_the_report_and_in_mlflow(tmp_path):
+def test_the_pages_end_in_a_trained_network_and_a_verdict(tmp_path):
+    """Runs in a shell in which only a wheel of the project is installed."""
     spandrel = pytest.importorskip("spandrel")
     scripts = install(tmp_path)
     environment = {
@@ -54,14 +117,17 @@ def test_the_tutorial_ends_in_a_verdict_in_the_report_and_in_mlflow(tmp_path):
         for name, value in os.environ.items()
         if name not in ("PYTHONPATH", "MLFLOW_TRACKING_URI", "RAY_ADDRESS", "OMP_NUM_THREADS")
     } | {"PATH": f"{scripts}{os.pathsep}{os.defpath}", "VSR_OFFLINE": "1"}
-    done = subprocess.run(
-        ["bash", "-c", script()], cwd=tmp_path, env=environment, capture_output=True, text=True
-    )
-    said = done.stdout + done.stderr
-    assert done.returncode == 0, said
-    assert "options.skip: unset, instead of false" in said and str(params.ROOT) not in said
-
     workspace = tmp_path / "mine"
+
+    said = follow(FIRST_HOUR, tmp_path, environment)
+    assert "My first network" in (workspace / "report" / "index.html").read_text()
+    assert (workspace / "restored.mp4").is_file()
+    log_of_training = workspace / ".vsr" / "logs" / "train@tiny.log"
+    trained_at = log_of_training.stat().st_mtime
+
+    said += follow(TUTORIAL, workspace, environment)
+    assert "options.skip: unset, instead of false" in said and str(params.ROOT) not in said
+    assert log_of_training.stat().st_mtime == trained_at
     with (workspace / "report" / "claims.csv").open() as file:
         (row,) = csv.DictReader(file)
     assert row["verdict"] == "confirmed"

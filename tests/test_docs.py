@@ -10,7 +10,6 @@ import subprocess
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from fnmatch import fnmatch
 from functools import cache
 from itertools import dropwhile, groupby, takewhile
 from pathlib import Path
@@ -458,11 +457,8 @@ def test_the_references_have_every_key_and_flag() -> None:
         assert all(each.opts[0] in section for each in options if not each.hidden), name
 
 
-def test_the_site_has_every_page_of_the_manual() -> None:
-    on_site = {
-        page for page in MANUAL if any(fnmatch(page, each) for each in conf.include_patterns)
-    }
-    assert {page for page in MANUAL if page.startswith(("docs/", "infra/"))} <= on_site
+def test_the_readme_and_the_site_list_every_page_once() -> None:
+    assert sorted(conf.include_patterns) == sorted(MANUAL)
 
 
 def test_the_public_names_are_those_that_the_manual_lists() -> None:

@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
+import re
 import shutil
+from itertools import chain
 from pathlib import Path
 
 from sphinx.application import Sphinx
 
-NAVIGATION = {
-    "Getting started": "docs/concepts docs/debugging docs/first-hour docs/tutorial docs/own-code docs/own-method docs/training docs/workspaces docs/team docs/python docs/basicsr docs/upgrading",
-    "Your footage": "docs/footage docs/live docs/lite docs/tune docs/diagnose docs/export",
-    "Comparisons": "docs/systems docs/claims docs/sweeps docs/benchmark docs/tables docs/results docs/paper docs/external docs/mlflow",
-    "Definitions": "docs/methods docs/diffusion docs/datasets docs/degradations docs/priors docs/metrics networks/README",
-    "Running it": "docs/performance benchmarks/README docs/scale docs/reliability docs/disk docs/limits infra/README infra/*/README",
-    "Reference": "docs/reference/*",
-    "Development": "docs/architecture CONTRIBUTING",
-}
+
+def _read_navigation() -> dict[str, list[str]]:
+    """Read the README's table of pages: each part's title, and its pages' paths without `.md`."""
+    readme = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
+    section = readme.partition("\n## Documentation\n")[2].partition("\n## ")[0]
+    navigation = {}
+    for title, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", section, re.MULTILINE):
+        navigation[title] = re.findall(r"\]\(([^)]+)\.md\)", links)
+    return navigation
+
+
+NAVIGATION = _read_navigation()
 
 project = "vsr"
 extensions = ["myst_parser"]
 root_doc = "README"
-include_patterns = [f"{name}.md" for name in " ".join([root_doc, *NAVIGATION.values()]).split()]
+include_patterns = [f"{name}.md" for name in chain([root_doc], *NAVIGATION.values())]
 exclude_patterns = [".*", "data", "results", "site", "workspaces"]
 myst_heading_anchors = 4
 smartquotes = False  # it would turn an option's two hyphens into a dash
@@ -34,8 +39,8 @@ def _add_navigation(app: Sphinx, name: str, source: list[str]) -> None:
     """Append the navigation to the README, where GitHub would show it as code."""
     if name == root_doc:
         for caption, pages in NAVIGATION.items():
-            options = [f":caption: {caption}", ":hidden:", ":glob:"]
-            source[0] += "\n".join(["", "```{toctree}", *options, *pages.split(), "```", ""])
+            options = [f":caption: {caption}", ":hidden:"]
+            source[0] += "\n".join(["", "```{toctree}", *options, *pages, "```", ""])
 
 
 def _add_index(app: Sphinx, error: Exception | None) -> None:

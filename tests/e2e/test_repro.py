@@ -279,7 +279,7 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
     undo = add_code(project.root / "models/backbones/recurrent.py")
     try:
         # A network declares whether it takes a prompt, which `guide` reads.
-        assert stale() == {"train@seem", "train@dcgu", "guide@seem", "guide@dcgu"}
+        assert stale() == {"check", "train@seem", "train@dcgu", "guide@seem", "guide@dcgu"}
     finally:
         undo()
     undone = [

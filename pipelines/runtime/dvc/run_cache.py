@@ -61,10 +61,10 @@ class Records:
                 yield entry
 
     def supersede(self, entry: Entry) -> None:
-        """Put a run behind all others, because a forced run is about to do its work again.
+        """Give a run the lowest priority, because a forced run is about to do its work again.
 
         It leaves the run cache, or DVC would bring it back after an undone edit. Its record is kept
-        beside that cache, since it may hold other work too.
+        beside that cache, since it may have clips or metrics that the forced run lacks.
         """
         name = _identify(entry)
         same_output = next(iter(lockfile.hashes(entry, "outs").values()))

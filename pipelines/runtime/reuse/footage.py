@@ -36,8 +36,8 @@ The digest of each is that of its source files, or `UNKNOWN`.
 UNKNOWN = ""
 """The digest of a clip in a bucket, an archive or a database. Such a clip is always read again."""
 
-COMPANIONS = {"data/hr": "data/truth", "data/lr": "data/priors"}
-"""The folder of the store that `ingest` writes beside each store of frames."""
+STORE_OF_FRAMES = {"data/truth": "data/hr", "data/priors": "data/lr"}
+"""For the folders of exact flow and buffers, the folder with the frames that they belong to."""
 
 
 def list_sources(root: Path, name: str, corpus: params.Corpus, kind: str) -> Listing:

@@ -3,8 +3,8 @@
 `Keys.of` gives the key of a whole run. `Key.of_clip` and `Key.of_metric` narrow it to the smaller
 units that stages reuse. The model is Snakemake's cache between workflows
 (snakemake.readthedocs.io, "Between workflow caching"), but an input counts by its content and not
-by its own key. A training on a GPU ends with other weights each time, and what follows from it
-must then be made again.
+by its own key. That matters when work is repeated and gives other bytes, as a forced training on a
+GPU does: all that reads those weights then gets a new key.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from pipelines.support import digests
 from pipelines.support.notes import briefly
 
 TRAININGS = ("train", "start")
-"""The kinds of runs that may train a network."""
+"""The kinds of runs that may train a network. `start` makes an initial checkpoint of a part."""
 
 INGESTS = ("ingest", "given")
 """The kinds of runs that read a corpus's footage."""
@@ -40,7 +40,7 @@ _UNREAD = "?"
 
 @dataclass(frozen=True)
 class Key:
-    """All that the result of a unit of work depends on. Equal keys give the same result.
+    """All that the result of a unit of work depends on. One run of a key stands for all.
 
     Attributes:
         kind: the module of the stage, see `Run.kind`.
@@ -161,7 +161,10 @@ class Keys:
         return _read_by(run, clips)
 
     def _behaviour(self, network: str) -> str:
-        """A digest of what a network does beside its weights: its code and its adaptation."""
+        """A digest of what restoring depends on beside a network's weights.
+
+        That is its code, and its settings outside the training, such as test-time adaptation.
+        """
         maker = self.contents.maker(network)
         if maker is None:
             return network
@@ -177,7 +180,8 @@ class Keys:
 def _take_inherited_settings(code: dict[str, dict[str, str]]) -> dict[str, Any]:
     """Remove the settings from a run's `code`, and return them as keys of a profile.
 
-    DVC tracks a profile only as it is written, so its fingerprints carry what it inherits.
+    DVC tracks a profile only as it is written. So the keys that it inherits from another profile
+    are written into its fingerprints, beside the digests of its code.
     """
     inherited: dict[str, Any] = {}
     if text := code.get("networks", {}).pop(settings.METHODS, None):

@@ -58,7 +58,10 @@ class Files(Protocol):
         """The clips that such a stage would read now; None if they cannot be listed."""
 
     def notes(self, key: Key) -> footage.Listing:
-        """The clips that such a stage has read under a key; empty if that is not known."""
+        """The clips that a finished run of such a stage has read, given the run's key.
+
+        The result is empty if the run has left no note of them, see `footage.note`.
+        """
 
 
 class Today:
@@ -72,7 +75,7 @@ class Today:
         self.run = cache(self._resolve)
         self.key = cache(self._key)
         self.reason = cache(self._reason)
-        self.may_repeat = cache(self._may_repeat)
+        self.may_give_earlier_bytes = cache(self._may_give_earlier_bytes)
         self._outputs = cache(self._predict_outputs)
         self._listing = cache(files.list_sources)
 
@@ -119,9 +122,10 @@ class Today:
         # The prior is current, but not on this machine. So the guide is current, unless the method
         # has been given another prior.
         method = guides.cell_of(path)[0]
+        folder_of_prior = prior.partition("/lr/")[0]  # data/priors/<prior>
         for stage in f"guide@{method}", f"guide_baseline@{method}":
             last_run = self.files.locked.get(stage)
-            if recorded and last_run and prior.partition("/lr/")[0] in last_run.deps:
+            if recorded and last_run and folder_of_prior in last_run.deps:
                 return recorded
         return self._contents.plan(f"{_NEW} {path}")
 
@@ -157,8 +161,7 @@ class Today:
         key = self.key(stage)
         clips = {}
         if key.kind in INGESTS:
-            frames = {companion: each for each, companion in footage.COMPANIONS.items()}
-            store = frames.get(folder, folder)
+            store = footage.STORE_OF_FRAMES.get(folder, folder)
             listing = self._listing(stage)
             if listing is None:
                 return None
@@ -196,7 +199,10 @@ class Today:
         return clips
 
     def _reason(self, stage: str) -> str | None:
-        """Why the last run of a stage is outdated, as part of a sentence; None if it is current."""
+        """Why the last run of a stage is outdated, as part of a sentence.
+
+        Returns None if it is current, and also if the stage has never run.
+        """
         if stage not in self.files.locked:
             return None
         run = self.run(stage)
@@ -207,9 +213,9 @@ class Today:
             old = self._keys.of(self.files.locked[stage])
             reason = changed_settings_or_code(old, self.key(stage))
             return reason or self._first_changed_input(stage, old)
-        return self._outdated_files_behind(run)
+        return self._why_its_files_are_outdated(run)
 
-    def _outdated_files_behind(self, run: Run) -> str | None:
+    def _why_its_files_are_outdated(self, run: Run) -> str | None:
         """Why the weights or frames in the workspace that belong to a result are outdated.
 
         After an undone edit, a score has its old key again while the workspace still holds the
@@ -218,8 +224,8 @@ class Today:
         if run.kind not in ("restore", "score", "measure"):
             return None
         for path in run.inputs:
-            is_behind = folder_of(path) in (WEIGHTS, "data/restored")
-            maker = self.files.maker(path) if is_behind else None
+            is_shown = folder_of(path) in (WEIGHTS, "data/restored")
+            maker = self.files.maker(path) if is_shown else None
             if maker and (reason := self.reason(maker)):
                 return reason
         return None
@@ -259,7 +265,7 @@ class Today:
         prior, _ = self.files.guide(path)
         return self.files.maker(prior) if prior else None
 
-    def _may_repeat(self, stage: str) -> bool:
+    def _may_give_earlier_bytes(self, stage: str) -> bool:
         """Whether a stage with a new key may still give the training clips or weights of an old one.
 
         Only running it can tell whether edited code, another name of a degradation, or footage that
@@ -283,7 +289,7 @@ class Today:
         for path, role in self._input_roles(stage):
             maker = self._maker_of_input(path, role)
             is_new = self._contents.is_planned(self._defined(stage).deps[path])
-            if maker and is_new and self.may_repeat(maker):
+            if maker and is_new and self.may_give_earlier_bytes(maker):
                 roles.add(role)
         return roles
 

@@ -40,7 +40,7 @@ class FinishedWork:
         self.index = Index(self.keys, self._runs_of_kind)
 
     def supersede(self, runs: Collection[Run]) -> None:
-        """Put these runs behind all others, because a forced run is about to do their work again."""
+        """Give these runs the lowest priority, because a forced run is about to do their work again."""
         for kind in {run.kind for run in runs}:
             for entry in self._records.reading(STAGE_CODE + kind):
                 if Run.from_entry(entry) in runs:

@@ -211,7 +211,7 @@ def test_a_full_disk_for_the_report(
     (small_disk / "fill").write_bytes(bytes(shutil.disk_usage(small_disk).free))
     monkeypatch.chdir(small_disk)
     assert "the disk is full" in error(vsr("report"))
-    assert tree(small_disk) == before | {"fill"}
+    assert tree(small_disk) == before | {"fill", ".vsr", ".vsr/report.lock"}
 
 
 def test_a_full_disk_for_the_coder(

@@ -545,9 +545,9 @@ def test_every_map_of_params_drives_the_graph() -> None:
                 rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")
             ), entry
     assert "${graph.score}" in text
-    assert (
-        text.count("persist: true") == 3
-    )  # such a stage is never restored from the run cache, which suits only `code`, `source` and `report`
-    assert (
-        "cache: false" not in text
-    )  # `dvc repro --pull` would take such an output for pulled, and leave it missing
+    # Such a stage is never restored from the run cache, which suits only `code`, `source`, `split`
+    # and `report`.
+    assert text.count("persist: true") == 4
+    # `dvc repro --pull` takes such an output for pulled, so it must be one that git brings.
+    assert re.findall(r"- (\S+):.*\n +cache: false", text) == ["splits/${key}.json"]
+    assert text.count("cache: false") == 1

@@ -394,5 +394,6 @@ def test_defaults_of_params_mean_absent(schema: type[BaseModel]) -> None:
         name: default
         for name, field in optional.items()
         if (default := field.get_default(call_default_factory=True)) not in ABSENT
+        and (name, default) != ("scale", 1)  # a step that does not downscale
     }
     assert not chosen, "write these into params.yaml, where DVC sees them"

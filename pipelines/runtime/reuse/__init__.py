@@ -13,7 +13,7 @@ that a method gets on a test pair; for another tool, it holds the checksum of th
 | `run.py` | describes one run of a stage, as dvc.lock records it |
 | `key.py` | gives a run its key, and says how two keys differ |
 | `settings.py`, `option_defaults.py` | reduce a run's params to those that have an effect |
-| `contents.py` | reads what a stage's input holds: clips, weights or a fingerprint |
+| `contents.py`, `tensors.py` | read what a stage's input holds: clips, weights or a fingerprint |
 | `index.py` | finds the newest finished run with a key |
 | `footage.py` | identifies the files that a clip was ingested from |
 | `today.py` | works out today's key of any stage, without running a stage |

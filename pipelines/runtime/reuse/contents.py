@@ -49,6 +49,8 @@ class Contents:
         read: returns the bytes of the file with an MD5, or None if they are not available.
         runs_with_output: yields the finished runs that have an output with a given path or hash.
         download: like `read`, for a file of data that `read` does not find.
+        tensors: returns a digest of the tensors in the safetensors file with an MD5. By default it
+            is that MD5.
     """
 
     def __init__(
@@ -56,7 +58,9 @@ class Contents:
         read: Callable[[str], bytes | None],
         runs_with_output: Callable[[str], Iterable[Run]],
         download: Callable[[str], bytes | None] | None = None,
+        tensors: Callable[[str], str] = str,
     ) -> None:
+        self._tensors = cache(tensors)
         self._read_stored = cache(read)
         self._download = cache(download) if download else None
         self._runs_with_output = runs_with_output
@@ -148,8 +152,13 @@ class Contents:
         files = self.files(network)
         if not files:
             return network
-        tensors = {name: md5 for name, md5 in files.items() if not name.endswith(".json")}
-        return digests.of_text(json.dumps(tensors, sort_keys=True))
+        parts = {}
+        for name, md5 in files.items():
+            if name.endswith(".safetensors"):
+                parts[name] = self._tensors(md5)
+            elif not name.endswith(".json"):
+                parts[name] = md5
+        return digests.of_text(json.dumps(parts, sort_keys=True))
 
     def maker(self, md5: str) -> Run | None:
         """The finished run that wrote the output with this hash; None if no record of it is left."""

@@ -16,7 +16,7 @@ from pipelines.runtime.dvc.cache import Cache
 from pipelines.runtime.dvc.definitions import Definitions
 from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.reuse import footage, option_defaults
+from pipelines.runtime.reuse import footage, option_defaults, tensors
 from pipelines.runtime.reuse.contents import Contents
 from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.key import Key, Keys
@@ -35,7 +35,8 @@ class FinishedWork:
     def __init__(self, root: Path, *, pull: bool = False) -> None:
         self.cache = Cache(integrity.repository(root), pull=pull)
         self._records = Records(root)
-        self.contents = Contents(self._read, self._runs_with_output, self._download)
+        of_tensors = partial(tensors.digest_of_cached, root, self.cache)
+        self.contents = Contents(self._read, self._runs_with_output, self._download, of_tensors)
         self.keys = Keys(self.contents, cache(partial(option_defaults.find, root)))
         self.index = Index(self.keys, self._runs_of_kind)
 

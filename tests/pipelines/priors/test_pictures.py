@@ -214,7 +214,9 @@ def test_a_prior_has_one_run(tmp_path: Path, where: str) -> None:
         and kept.data.params["frames"] == "lr/toy/bi_x4"
     )
     tags = {key: value for key, value in kept.data.tags.items() if key.startswith("vsr.")}
+    (branch,) = (key for key in tags if key.startswith("vsr.branch."))
     assert tags == {
+        branch: "none",  # it is in no suite
         "vsr.run_key": stage.run_key,
         "vsr.prior": "masks",
         "vsr.backend": "felzenszwalb",

@@ -15,8 +15,8 @@ def test_only_the_tensors_and_the_network_count(tmp_path):
         return network, tmp_path / name
 
     network, plain = saved("plain", 0)
-    scale = inspect.signature(type(network)).parameters["scale"].default
-    _, written_out = saved("written_out", 0, scale=scale)
+    default = next(iter(inspect.signature(type(network)).parameters.values()))
+    _, written_out = saved("written_out", 0, **{default.name: default.default})
     _, other = saved("other", 1)
     assert plain.read_bytes() != written_out.read_bytes()
     assert digest_of(plain) == digest_of(written_out) != digest_of(other)

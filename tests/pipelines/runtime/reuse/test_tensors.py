@@ -1,22 +1,19 @@
 """A file of weights counts by its tensors, and not by how its options were written."""
 
-import inspect
+import json
 
-import torch
+import numpy as np
+from safetensors.numpy import save_file
 
-import models
+from models.checkpoints import METADATA
 from pipelines.runtime.reuse.tensors import digest_of
 
 
-def test_only_the_tensors_and_the_network_count(tmp_path):
-    def saved(name, seed, **options):
-        torch.manual_seed(seed)
-        models.save(network := models.create("safmn", **options), tmp_path / name)
-        return network, tmp_path / name
+def test_all_but_the_options_count(tmp_path):
+    def digest(value=0.0, **described):
+        metadata = {METADATA: json.dumps({"network": "mine", "options": {}} | described)}
+        save_file({"weight": np.full(3, value)}, tmp_path / "file", metadata)
+        return digest_of(tmp_path / "file")
 
-    network, plain = saved("plain", 0)
-    default = next(iter(inspect.signature(type(network)).parameters.values()))
-    _, written_out = saved("written_out", 0, **{default.name: default.default})
-    _, other = saved("other", 1)
-    assert plain.read_bytes() != written_out.read_bytes()
-    assert digest_of(plain) == digest_of(written_out) != digest_of(other)
+    assert digest() == digest(options={"channels": 16})
+    assert len({digest(), digest(1.0), digest(network="other"), digest(frozen={"vae": {}})}) == 4

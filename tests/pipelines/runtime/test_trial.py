@@ -89,7 +89,7 @@ def test_a_trial_reaches_the_report_forecasts_and_leaves_nothing(tmp_path):
     said = project.run("vsr", "repro", "--trial")
     print(said)
     assert "[report] done" in said and "step 13/13" in said and "Report:" not in said
-    assert re.findall(r"\[(\S+)\] done", said)[0] == "check"
+    assert re.findall(r"\[(\S+)\] done", said)[:2] == ["code", "check"]
     megabytes = float(re.search(r"^ingest .* (\S+) MB$", said, re.MULTILINE)[1])
     assert megabytes == pytest.approx(1000 * 4 * 64 * 96 * 3 / 1e6, rel=0.1)
     left = "data", "results", "report", "ml*", "dvc.lock", ".dvc/cache", ".dvc/tmp/exps/*"

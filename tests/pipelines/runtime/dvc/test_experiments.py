@@ -290,11 +290,7 @@ def test_the_commands_of_the_docs_lose_nothing_of_two_people_with_one_remote(tmp
         for command in commands("infra/dvc/README.md", "dvc push")
         if command[:2] == ["dvc", "push"]
     )
-    (collect,) = (
-        command
-        for command in commands("infra/dvc/README.md", "dvc gc")
-        if command[:2] == ["dvc", "gc"]
-    )
+    _, collect = commands("docs/disk.md", "dvc gc --all-commits")  # the first has --dry
 
     for rate, branch in ((1, "fetched"), (2, "unknown")):
         train(bob, rate, branch=branch)

@@ -158,7 +158,7 @@ def test_the_report_answers_for_the_footage_first(tmp_path: Path) -> None:
     formats.show_answers(known, cells, console)
     said = console.file.getvalue()  # type: ignore[attr-defined]
     assert (
-        said.splitlines()[1] == "For your footage: mine" and max(map(len, said.splitlines())) <= 80
+        said.splitlines()[2] == "For your footage: mine" and max(map(len, said.splitlines())) <= 80
     )
     for shown in (page, text, said):
         assert (

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -43,13 +42,19 @@ def make(root: Path, loaded: Params, todo: Collection[str]) -> Plan:
     Raises:
         VSRError: dvc.yaml or dvc.lock is invalid.
     """
-    trainings = sorted(stage for stage in costs.schedules(loaded) if stage in todo)
-    if not trainings:
-        return Plan()
-    # A training also comes from the remote. If that fails, the stage says so.
-    with suppress(VSRError):
-        return _plan(root, loaded, trainings, todo, FinishedWork(root, pull=True))
-    return _plan(root, loaded, trainings, todo, FinishedWork(root))
+    schedules = costs.schedules(loaded)
+    trainings = sorted(stage for stage in todo if stage in schedules)
+    plan = Plan()
+    if trainings:
+        try:
+            plan = _plan(root, loaded, trainings, todo, FinishedWork(root, pull=True))
+        except VSRError:  # if the remote fails, the stage that needs it says so
+            plan = _plan(root, loaded, trainings, todo, FinishedWork(root))
+    for stage in todo:
+        # An experiment whose profile has no training takes the weights of its initial checkpoint.
+        if StageName(stage).group == "train" and stage not in schedules:
+            plan.reused.add(stage)
+    return plan
 
 
 def _plan(

@@ -8,8 +8,10 @@ import pytest
 import yaml
 
 from pipelines import params
+from tests.support.edited_workspace import State, put
 from tests.support.front_door import film
 from tests.support.project import Project
+from tests.support.project import workspace as new_workspace
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -130,3 +132,26 @@ def test_a_killed_training_ends_with_the_bytes_of_an_undisturbed_one(workspace):
     (workspace / "tables/grain.txt").write_text("0.1")
     project(workspace).run("vsr", "sources")
     assert "recurrent.everything" in project(workspace).run("dvc", "status", "train@everything")
+
+
+def test_so_does_one_on_stored_clips_with_an_own_prior(tmp_path):
+    """A prior needs stored LR clips, so it cannot be in a recipe that degrades in every step."""
+
+    def prepared(name):
+        (tmp_path / name).mkdir()
+        made = new_workspace(tmp_path / name / "ws", {"networks/pieces.py": PIECES})
+        made.environment["VSR_IN_PROCESS"] = "1"
+        put(made.root, State(iterations=12))
+        methods = yaml.safe_load((made.root / "recipes/methods.yaml").read_text())
+        killing = {"kind": "own", "code": "networks/pieces.py:killing", "weight": 0}
+        methods["tiny"]["base"]["training"]["losses"].append(killing | {"reference": False})
+        (made.root / "recipes/methods.yaml").write_text(yaml.safe_dump(methods))
+        return made
+
+    weights = "data/trained/net/model.safetensors"
+    undisturbed, killed = prepared("undisturbed"), prepared("killed")
+    undisturbed.run("dvc", "repro", "train@net")
+    killed.run("dvc", "repro", "train@net", status=255, KILL_AT="8")
+    assert not (killed.root / weights).exists()
+    assert "resuming at step" in killed.run("dvc", "repro", "train@net")
+    assert (killed.root / weights).read_bytes() == (undisturbed.root / weights).read_bytes()

@@ -127,8 +127,17 @@ def project(tmp_path_factory, empty):
     shutil.copy(empty, project.root)
     for name in "bcd":
         add_clip(project.root, name)
-    project.run("vsr", "repro", "bicubic", "score@net-own-bi_x4")
+    project.said = project.run("vsr", "repro", "bicubic", "score@net-own-bi_x4")
     return project
+
+
+def test_the_closing_line_of_a_training_has_the_last_point_of_its_curve(project):
+    """The corpus has no validation clips, so the curve is named after the test clips."""
+    query = "SELECT key, value FROM metrics WHERE key LIKE '%/psnr' AND step = 2"
+    with closing(sqlite3.connect(project.root / "mlflow.db")) as database:
+        last = dict(database.execute(query))
+    shown = re.search(r"train@net\] done.*?psnr ([\d.]+)", project.said)[1]
+    assert last == {"test/psnr": pytest.approx(float(shown), abs=1e-3)}
 
 
 @pytest.mark.parametrize(

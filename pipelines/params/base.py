@@ -53,6 +53,17 @@ def is_path(weights: str) -> bool:
     return "/" in weights or weights.startswith((".", "~"))
 
 
+def check_sha256(weights: str | None, sha256: str | None) -> None:
+    """Raise `ValueError` unless an entry has a `sha256` exactly if its `weights` are a file."""
+    is_file = weights is not None and is_path(weights)
+    if is_file and sha256 is None:
+        raise ValueError(
+            f"weights {weights!r} are a file: add its `sha256`, which `sha256sum {weights}` prints"
+        )
+    if not is_file and sha256 is not None:
+        raise ValueError("`sha256` is only for weights from a file: remove it")
+
+
 class Strict(BaseModel):
     """The base class of all schemas: immutable, and rejects unknown keys."""
 

@@ -16,7 +16,17 @@ from pydantic import (
 )
 
 from pipelines.params.augmentation import ALL_FLIPS, Augmentation, Flip, Flips
-from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, Term, is_path, optional
+from pipelines.params.base import (
+    Choices,
+    Name,
+    Names,
+    Seed,
+    Split,
+    Strict,
+    Term,
+    check_sha256,
+    optional,
+)
 from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.optimisation import Learning, Losses, Precision
 from pipelines.params.own_code import WorkspacePath
@@ -364,17 +374,9 @@ class GivenWeights(Strict):
 
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:
-        is_file = self.weights is not None and is_path(self.weights)
         # A pipeline is a folder, whose checksum `pipelines.weights.pretrained` checks.
-        if getattr(self, "network", None) == PIPELINE:
-            return self
-        if is_file and self.sha256 is None:
-            raise ValueError(
-                f"weights {self.weights!r} are a file: add its `sha256`, which "
-                f"`sha256sum {self.weights}` prints"
-            )
-        if not is_file and self.sha256 is not None:
-            raise ValueError("`sha256` is only for weights from a file: remove it")
+        if getattr(self, "network", None) != PIPELINE:
+            check_sha256(self.weights, self.sha256)
         return self
 
 

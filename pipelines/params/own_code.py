@@ -9,7 +9,7 @@ from typing import Annotated, Any, ClassVar, Self
 
 from pydantic import AfterValidator, BaseModel, Field, model_validator
 
-from pipelines.params.base import Strict, is_path, optional
+from pipelines.params.base import Strict, check_sha256, optional
 
 
 def check_reference(reference: str) -> str:
@@ -55,14 +55,7 @@ class OwnCode(Strict):
 
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:
-        is_file = self.weights is not None and is_path(self.weights)
-        if is_file and self.sha256 is None:
-            raise ValueError(
-                f"weights {self.weights!r} are a file: add its `sha256`, which "
-                f"`sha256sum {self.weights}` prints"
-            )
-        if not is_file and self.sha256 is not None:
-            raise ValueError("`sha256` is only for weights from a file: remove it")
+        check_sha256(self.weights, self.sha256)
         return self
 
     @property

@@ -84,7 +84,7 @@ class Records:
         """
         superseded = []
         for record in self._records:
-            # Parsing takes a thousand times as long as this search.
+            # Searching the text saves parsing most entries.
             if word not in record.text or record.entry is None:
                 continue
             if self._superseded_names and _identify(record.entry) in self._superseded_names:

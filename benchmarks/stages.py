@@ -25,7 +25,7 @@ COMMANDS = {
     "dvc repro": ["-m", "dvc", "repro"],
     "vsr repro": [
         "-c",
-        "from pathlib import Path; from pipelines.runtime.dvc.repro import repro; assert repro(Path(), 2)",
+        "from pathlib import Path; from pipelines.runtime.scheduler.repro import repro; assert repro(Path(), 2)",
     ],
 }
 

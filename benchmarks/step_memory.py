@@ -24,7 +24,7 @@ from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import Batch
-from pipelines.training.memory import Memory, estimate
+from pipelines.training.costs.memory import Memory, estimate
 from pipelines.training.restoration import Restoration
 
 GPUS = {24: "24 GB", 48: "48 GB (L40S)", 80: "80 GB (A100, H100)", 141: "141 GB (H200)"}

@@ -30,9 +30,10 @@ from pipelines import api, params
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
 from pipelines.params import Collage, Split, Training
 from pipelines.support import checkout
-from pipelines.support.cpu import keep_freed_memory
+from pipelines.support.machine.cpu import keep_freed_memory
 from pipelines.synthetic import collage
-from pipelines.training import loop, objective
+from pipelines.training import loop
+from pipelines.training.objectives import objective
 from pipelines.training.optimisation.muon import Muon
 from pipelines.training.tasks import initial_network, restoration_task
 

@@ -19,8 +19,8 @@ from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
-from pipelines.support import logs
 from pipelines.support.arguments import converting
+from pipelines.support.console import logs
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage import degrade_command, restore_command, score_command
 from pipelines.tools.footage import model as loading

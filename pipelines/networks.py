@@ -17,8 +17,10 @@ from models import Network
 from models.common import frozen, registry
 from models.common.foreign import guard
 from models.common.registry import Options
-from pipelines.support import checkout, checks, files, settings, user_code
+from pipelines.support import checkout, settings
+from pipelines.support.disk import checks, files
 from pipelines.support.errors import VSRError
+from pipelines.support.importing import user_code
 
 if TYPE_CHECKING:
     from pipelines.own_code.watching import Watch

@@ -29,8 +29,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from pydantic import BaseModel, ConfigDict, Field, FiniteFloat, ValidationError, model_validator
 
-from pipelines.support.atomic import atomic_folder, file_name
 from pipelines.support.checkout import CELLS
+from pipelines.support.disk.atomic import atomic_folder, file_name
 from pipelines.support.errors import VSRError, check_version
 
 if TYPE_CHECKING:

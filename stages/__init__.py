@@ -28,7 +28,7 @@ if importlib.util.find_spec("cv2") is None:
 
 # Python is about to import a stage: report import errors like any other error of a stage.
 if sys.argv[0] == "-m":
-    from pipelines.support.exits import set_hooks
+    from pipelines.support.console.exits import set_hooks
 
     set_hooks()
     # Disabled until `common.main`: imports leave little garbage, and collecting it takes a fifth of

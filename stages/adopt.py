@@ -10,7 +10,8 @@ from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.errors import VSRError
-from pipelines.training import given_weights, saved_network
+from pipelines.training import saved_network
+from pipelines.training.starts import given_weights
 from stages.common import begin, data, end, main
 
 

@@ -13,11 +13,14 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import hook, integrity, lineage, unrecorded
-from pipelines.support import checkout, logs, status
-from pipelines.support.cpu import freeze_objects
+from pipelines.runtime.dvc import lineage
+from pipelines.runtime.hooks import hook
+from pipelines.runtime.storage import integrity, unrecorded
+from pipelines.support import checkout
+from pipelines.support.console import logs, status
+from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
-from pipelines.support.exits import translate_errors
+from pipelines.support.machine.cpu import freeze_objects
 from stages import STARTED
 
 log = logging.getLogger(__name__)

@@ -6,7 +6,7 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.priors import guides
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from stages.common import ROOT, begin, data, end, main
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 
 from pipelines.params.references import IN_STEP
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from stages.common import begin, data, end, main
 
 

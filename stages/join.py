@@ -8,7 +8,7 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.runtime.dvc.lineage import verify
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from pipelines.training import saved_network
 from stages.common import begin, data, end, main
 

@@ -15,7 +15,7 @@ from pipelines.clips.store import Store
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from pipelines.training import saved_network
 from pipelines.training.batches.latents import LATENTS, Sampler, two_stages
 from stages.common import begin, data, end, main, prior_store

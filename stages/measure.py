@@ -21,7 +21,7 @@ from pipelines.results import MEASURED, Cost, Timing
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier, timings
-from pipelines.support.cpu import all_threads, prepare_process
+from pipelines.support.machine.cpu import all_threads, prepare_process
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
 

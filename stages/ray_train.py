@@ -20,8 +20,9 @@ from pipelines.runtime.ray.cluster import ensure_connection
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.reuse.earlier import find_training
 from pipelines.runtime.tracking import curves, tracked
-from pipelines.support import files, settings
-from pipelines.support.notes import Note, show
+from pipelines.support import settings
+from pipelines.support.console.notes import Note, show
+from pipelines.support.disk import files
 from pipelines.training import saved_network
 from pipelines.training.loop import Task
 from pipelines.training.optimisation.selection import describe

@@ -13,8 +13,9 @@ from pipelines.report.render import page
 from pipelines.report.viewers import preferences
 from pipelines.results import Cell
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import report_state, workspace_lock
+from pipelines.runtime.dvc import workspace_lock
 from pipelines.runtime.dvc.lineage import verify_outputs
+from pipelines.runtime.hooks import report_state
 from pipelines.runtime.reuse import freshness
 from pipelines.runtime.tracking import claims as tracked_claims
 from pipelines.runtime.tracking import mirror, tracked, viewers

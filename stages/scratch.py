@@ -9,7 +9,7 @@ import json
 from argparse import Namespace
 
 from pipelines.params.references import NO_PRIOR, SCRATCH
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from stages.common import begin, data, end, main
 
 

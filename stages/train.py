@@ -9,10 +9,10 @@ from pipelines import params
 from pipelines.evaluation.leaks import Leaks
 from pipelines.runtime import placement
 from pipelines.runtime.tracking.priors import learnt_with
-from pipelines.support.notes import show
-from pipelines.training import objective
+from pipelines.support.console.notes import show
 from pipelines.training.batches.shots import cuts_to_avoid
 from pipelines.training.experiment import Setup
+from pipelines.training.objectives import objective
 from stages.common import begin, data, end, main
 from stages.ray_train import train
 

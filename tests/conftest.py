@@ -18,8 +18,8 @@ import pytest
 
 from pipelines.clips.store import Store
 from pipelines.runtime.processes import descendants
-from pipelines.support import logs
-from pipelines.support.cpu import prepare_process
+from pipelines.support.console import logs
+from pipelines.support.machine.cpu import prepare_process
 from tests.support import moving
 
 if TYPE_CHECKING:  # importing torch takes seconds

@@ -42,8 +42,8 @@ def in_workspace() -> None:
         return
     sys.path.sort(key=_shadows)  # the user's own stages keep their `PYTHONPATH`
     try:
-        from pipelines.runtime.dvc import hook
-        from pipelines.support import logs
+        from pipelines.runtime.hooks import hook
+        from pipelines.support.console import logs
 
         logs.configure()
         _read_params_once()

@@ -5,7 +5,7 @@ basicvsr=FILE …]`
 
 PATH is the folder of an unpacked source package of BasicSR (basicsr-1.4.2, Apache-2.0). Networks
 without a file have random parameters with a residual of some levels. BasicSR runs in another
-process, with the default treatment of memory that `pipelines.support.cpu` changes.
+process, with the default treatment of memory that `pipelines.support.machine.cpu` changes.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from benchmarks.support.options import frame_size, named_path
 from benchmarks.support.timing import best
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.restoring.speed import PLAIN, Speed, accelerate, running
-from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import keep_freed_memory
 
 NETWORKS: dict[str, tuple[str, str, dict[str, object]]] = {
     "edvr_m": ("edvr_arch", "EDVR", {"num_feat": 64, "num_reconstruct_block": 10}),

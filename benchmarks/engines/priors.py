@@ -13,8 +13,8 @@ from torchvision.models import optical_flow
 from benchmarks.support.timing import best
 from pipelines import params, synthetic, weights
 from pipelines.priors.flows import Flows
-from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import keep_freed_memory
 
 SIZE, FRAMES = (184, 320), 5
 """Of the clip. torchvision takes only multiples of 8."""

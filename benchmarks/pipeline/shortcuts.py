@@ -20,8 +20,8 @@ from ray.train.torch import TorchTrainer
 
 from benchmarks.support.timing import best
 from pipelines import params
-from pipelines.runtime.dvc import repro
 from pipelines.runtime.ray.cluster import connect
+from pipelines.runtime.scheduler import repro
 from pipelines.runtime.shortcuts import fork_server
 from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.runtime.shortcuts.loopback import on_loopback

@@ -18,7 +18,7 @@ from pathlib import Path
 from benchmarks.support import footage
 from benchmarks.support.nodes import one_core_nodes
 from benchmarks.support.options import frame_size
-from pipelines.support.digests import sha256
+from pipelines.support.disk.digests import sha256
 from pipelines.weights.default import DEFAULT
 
 

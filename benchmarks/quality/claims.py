@@ -25,8 +25,8 @@ from pipelines.report.render import forest, formats
 from pipelines.report.render.claims import legend
 from pipelines.runtime.reuse import freshness
 from pipelines.support import checkout
+from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
-from pipelines.support.exits import translate_errors
 from pipelines.weights.catalogue import newest
 from pipelines.workspace import creation, studies
 

@@ -23,7 +23,7 @@ from models.heads.patches import extract_patches, pad_reflect
 from models.native.convolution import use_native
 from pipelines import api, networks
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.support.exits import translate_errors
+from pipelines.support.console.exits import translate_errors
 from pipelines.training.validation import luma_psnr
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from benchmarks.support import footage
 from pipelines.clips.media import open_source
+from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
-from pipelines.support.exits import translate_errors
 from pipelines.video.images import write_png
 
 FRAMES = 10

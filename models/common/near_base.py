@@ -1,4 +1,4 @@
-"""Lets a block decide how `initial: near_base` treats it; see `pipelines.training.initial`."""
+"""Lets a block decide how `initial: near_base` treats it; see `pipelines.training.starts.initial`."""
 
 
 class OwnInitialisation:

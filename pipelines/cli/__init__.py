@@ -13,9 +13,10 @@ from collections.abc import Callable
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
-from pipelines.support import logs, settings
-from pipelines.support.exits import translate_errors
-from pipelines.support.system import require_posix
+from pipelines.support import settings
+from pipelines.support.console import logs
+from pipelines.support.console.exits import translate_errors
+from pipelines.support.machine.system import require_posix
 
 if TYPE_CHECKING:
     import typer
@@ -60,7 +61,7 @@ def _run() -> None:
         checkout.check()
     if root := checkout.workspace_here():
         checkout.use_networks(root / checkout.NETWORKS)
-        from pipelines.runtime.dvc import remote_config
+        from pipelines.runtime.storage import remote_config
 
         remote_config.remove_stray_verify(root)
     application()(prog_name="vsr")

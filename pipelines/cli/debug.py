@@ -18,7 +18,7 @@ def debug(
     Its outdated inputs are made first. The stage itself runs even if it is up to date.
     """
     from pipelines import params
-    from pipelines.runtime.dvc.debugging import run_in_process
+    from pipelines.runtime.scheduler.debugging import run_in_process
 
     if run_in_process(params.workspace(), stage):
         raise typer.Exit(1)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from pipelines.support.cpu import prepare_process
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import prepare_process
 
 if TYPE_CHECKING:
     from pipelines.clips.media import Footage
@@ -140,7 +140,7 @@ def _open_clips(clips: list[Path]) -> dict[str, Footage]:
 
 def _diagnose_clips(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
     """Diagnose each clip while showing progress; return the diagnoses by clip name."""
-    from pipelines.support.progress import Progress
+    from pipelines.support.console.progress import Progress
     from pipelines.tools.diagnosis.diagnose import diagnose as look
 
     diagnoses = {}

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from pipelines.support.cpu import prepare_process
+from pipelines.support.machine.cpu import prepare_process
 
 Source = Annotated[
     Path,
@@ -83,7 +83,7 @@ def export(
 
     from pipelines.clips.export import export as write
     from pipelines.clips.store import Store
-    from pipelines.support.progress import Progress
+    from pipelines.support.console.progress import Progress
 
     opened = Store(store)
     names = list(dict.fromkeys(clip or opened.clips))

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TextIO, get_args
 import typer
 
 from pipelines.support.errors import VSRError, unknown
-from pipelines.support.system import POSIX
+from pipelines.support.machine.system import POSIX
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -90,7 +90,7 @@ def card(
 def _rehearse(network: Network, recipe: Profile, clip: tuple[int, int, int], level: int) -> None:
     """Try a user's network in a training step; a large one only if the profile has a training."""
     from pipelines import networks
-    from pipelines.support import notes
+    from pipelines.support.console import notes
     from pipelines.training.preflight import rehearsal
 
     if not network.state_dict() or network.frozen:
@@ -106,7 +106,7 @@ def _rehearse(network: Network, recipe: Profile, clip: tuple[int, int, int], lev
 def _step_memory(network: Network, recipe: Profile) -> tuple[dict[str, int], list[str]]:
     """Estimate the memory of a profile's training step; return JSON fields and lines to print."""
     from models.common import foreign, registry
-    from pipelines.training.memory import RESERVE, estimate
+    from pipelines.training.costs.memory import RESERVE, estimate
 
     training = recipe.training
     assert training is not None

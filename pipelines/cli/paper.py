@@ -41,7 +41,7 @@ def write_figure(
     from pipelines.report.analysis import restored, tables
     from pipelines.report.render import strip
     from pipelines.runtime.reuse import freshness
-    from pipelines.support import atomic
+    from pipelines.support.disk import atomic
 
     if box is not None and not re.fullmatch(r"\d+(, ?\d+){3}", box):
         raise VSRError(

@@ -110,8 +110,8 @@ def repro(
     from pipelines import params, results
     from pipelines.compat.migration import releases
     from pipelines.evaluation import protocols
-    from pipelines.runtime.dvc.repro import REPORT
-    from pipelines.runtime.dvc.repro import repro as reproduce
+    from pipelines.runtime.scheduler.repro import REPORT
+    from pipelines.runtime.scheduler.repro import repro as reproduce
     from pipelines.runtime.trial import ledger
     from pipelines.workspace.creation import ensure_repository
 
@@ -339,7 +339,8 @@ def doctor(
 
 def _verify() -> None:
     from pipelines import params
-    from pipelines.runtime.dvc import integrity, workspace_lock
+    from pipelines.runtime.dvc import workspace_lock
+    from pipelines.runtime.storage import integrity
 
     root = params.workspace()
     with workspace_lock.hold(root, "vsr doctor --verify"):
@@ -358,7 +359,9 @@ def clean() -> None:
     Such runs cannot be resumed.
     """
     from pipelines import params
-    from pipelines.runtime.dvc import cells_file, cleanup, workspace_lock
+    from pipelines.runtime.dvc import workspace_lock
+    from pipelines.runtime.hooks import cells_file
+    from pipelines.runtime.storage import cleanup
 
     root = params.workspace()
     cells_file.refresh(root, params.load())
@@ -382,7 +385,7 @@ def sources() -> None:
     """
     from pipelines import params
     from pipelines.runtime.dependencies import fingerprints
-    from pipelines.runtime.dvc import hook
+    from pipelines.runtime.hooks import hook
 
     hook.prepare(params.workspace(), ["status"])
     changed = [path.stem for path in fingerprints.write(params.workspace())]

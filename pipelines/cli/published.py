@@ -172,7 +172,7 @@ def _facts(name: str) -> _Facts:
     from pipelines import networks
     from pipelines import weights as registered
     from pipelines.report.papers.figures import of_weights
-    from pipelines.support.digests import files_below
+    from pipelines.support.disk.digests import files_below
     from pipelines.weights import catalogue
 
     entry, ours = registered.find(name), catalogue.SHIPPED.get(name)
@@ -208,7 +208,7 @@ def _facts(name: str) -> _Facts:
 
 
 def _lines(facts: _Facts) -> list[str]:
-    from pipelines.support.downloads import format_size
+    from pipelines.support.disk.downloads import format_size
 
     count, stored = facts["parameters"], facts["bytes"]
     size = format_size(stored) if stored else f"about {format_size(4 * count)}" if count else None

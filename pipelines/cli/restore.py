@@ -10,8 +10,8 @@ import typer
 
 from pipelines.cli import live
 from pipelines.cli.footage import Exclude, Range, Raw
-from pipelines.support.cpu import importing_torch, limit_memory, prepare_process
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import importing_torch, limit_memory, prepare_process
 from pipelines.tools.footage.options import FileOptions
 
 OF_STREAMS = {

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import importing_torch, prepare_process
 from pipelines.weights.default import DEFAULT
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ def preview(
     prepare_process()
     with importing_torch():
         from pipelines.report.render import player
-        from pipelines.support.atomic import atomic_folder
+        from pipelines.support.disk.atomic import atomic_folder
         from pipelines.tools.footage import side_by_side
         from pipelines.tools.footage.model import load
 

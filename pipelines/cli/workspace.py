@@ -45,7 +45,7 @@ def init(
     ] = None,
 ) -> None:
     """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
-    from pipelines.runtime.dvc import cells_file
+    from pipelines.runtime.hooks import cells_file
     from pipelines.workspace import creation, studies
 
     names = study or [studies.STARTER]
@@ -111,7 +111,7 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
             `studies.add`.
     """
     from pipelines import params
-    from pipelines.runtime.dvc.plan import keys
+    from pipelines.runtime.scheduler.plan import keys
     from pipelines.workspace import studies
 
     loaded = params.load()

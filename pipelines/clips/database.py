@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from pipelines.clips.places import Entries, Folder, Place, index
-from pipelines.support import files
+from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 from pipelines.video.images import PICTURES
 

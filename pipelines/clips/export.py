@@ -11,7 +11,7 @@ import numpy as np
 
 from pipelines import video
 from pipelines.clips.store import Store
-from pipelines.support.atomic import atomic_folder, shorten
+from pipelines.support.disk.atomic import atomic_folder, shorten
 from pipelines.support.errors import VSRError, unknown
 from pipelines.video.images import write_png
 

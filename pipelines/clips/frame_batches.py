@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from pipelines.clips.store import Frame
-from pipelines.support import progress
+from pipelines.support.console import progress
 
 BATCH_BYTES = 8 * 2**20
 BATCH_FRAMES = 8

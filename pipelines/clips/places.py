@@ -19,7 +19,7 @@ from functools import lru_cache
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
-from pipelines.support import files
+from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 
 T = TypeVar("T")

@@ -37,7 +37,7 @@ from pipelines.clips.storage.writer import (
     finished,
     part_path,
 )
-from pipelines.support import checks, files
+from pipelines.support.disk import checks, files
 from pipelines.support.errors import VSRError, check_version, unknown
 
 __all__ = [
@@ -67,8 +67,8 @@ class Store:
     """Reads a clip store.
 
     A store can be pickled and sent to other processes and nodes; each process maps the files
-    itself, see `pipelines.support.files`. A clip is compared with its SHA-256 before its first
-    frame is returned, see `pipelines.support.checks`.
+    itself, see `pipelines.support.disk.files`. A clip is compared with its SHA-256 before its first
+    frame is returned, see `pipelines.support.disk.checks`.
 
     Args:
         path: the store's folder.

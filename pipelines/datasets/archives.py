@@ -14,7 +14,7 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import IO
 
 from pipelines.support import settings
-from pipelines.support.downloads import check_room, format_size
+from pipelines.support.disk.downloads import check_room, format_size
 from pipelines.support.errors import VSRError
 
 LIMIT = settings.MAX_UNPACKED_GB.name

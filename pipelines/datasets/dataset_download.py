@@ -13,8 +13,8 @@ from rich.console import Console
 from pipelines.clips import readers
 from pipelines.datasets import archives, locations
 from pipelines.datasets.registry import Archive, Dataset
-from pipelines.support import atomic, digests, downloads
-from pipelines.support.atomic import temporary_path
+from pipelines.support.disk import atomic, digests, downloads
+from pipelines.support.disk.atomic import temporary_path
 from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)

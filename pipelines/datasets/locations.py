@@ -11,7 +11,8 @@ from pathlib import Path
 
 from pipelines.datasets.registry import DATASETS, LINKS, Dataset
 from pipelines.params import Params
-from pipelines.support import downloads, settings
+from pipelines.support import settings
+from pipelines.support.disk import downloads
 from pipelines.support.errors import VSRError
 
 VARIABLE = settings.DATA.name

@@ -11,7 +11,7 @@ import filelock
 from pipelines.clips.corpora import vimeo90k
 from pipelines.clips.lists import numbered_clips
 from pipelines.clips.places import Folder
-from pipelines.support import atomic, downloads
+from pipelines.support.disk import atomic, downloads
 from pipelines.support.errors import VSRError
 
 _ADDRESS = "https://raw.githubusercontent.com/XPixelGroup/BasicSR/master/basicsr/data/meta_info"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pipelines.clips.store import MANIFEST, Clip, Store
 from pipelines.evaluation.repeats import repeats
 from pipelines.params import Footage, Pairs, Params
-from pipelines.support.notes import Note, listed, show
+from pipelines.support.console.notes import Note, listed, show
 
 if TYPE_CHECKING:
     from pipelines.results import Cell

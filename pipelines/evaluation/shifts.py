@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import cv2
 import numpy as np
 
-from pipelines.support.notes import counted
+from pipelines.support.console.notes import counted
 
 PIXELS, FRAMES = 32, 8
 """The largest shifts that are tried, in each direction."""

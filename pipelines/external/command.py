@@ -21,7 +21,7 @@ from pipelines.clips.fit import Size
 from pipelines.clips.media import Footage
 from pipelines.external.conformance import reading
 from pipelines.params import External
-from pipelines.support.digests import files_below
+from pipelines.support.disk.digests import files_below
 from pipelines.support.errors import VSRError
 from pipelines.video.images import PICTURES, write_png
 

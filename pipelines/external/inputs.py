@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from pipelines.params import External, Params
-from pipelines.support import digests, settings
-from pipelines.support.atomic import atomic_folder
+from pipelines.support import settings
+from pipelines.support.disk import digests
+from pipelines.support.disk.atomic import atomic_folder
 
 GUIDES = Path("data/guides")
 COMMAND = "command.json"

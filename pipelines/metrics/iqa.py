@@ -17,8 +17,8 @@ import numpy as np
 
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
-from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cuda import without_tf32
 
 LICENCE = (
     "non-commercial use only: PolyForm-Noncommercial-1.0.0 and the NTU S-Lab License 1.0 (pyiqa)"

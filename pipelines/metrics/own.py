@@ -20,8 +20,10 @@ from pipelines.own_code import OwnCodeError
 from pipelines.own_code.pool import PiecePool
 from pipelines.params import OwnMetric, yaml_files
 from pipelines.params.base import is_path
-from pipelines.support import files, settings, user_code
-from pipelines.support.cuda import without_tf32
+from pipelines.support import settings
+from pipelines.support.disk import files
+from pipelines.support.importing import user_code
+from pipelines.support.machine.cuda import without_tf32
 
 log = logging.getLogger(__name__)
 
@@ -85,7 +87,7 @@ def try_metric(entry: OwnMetric, owner: object) -> None:
     Raises:
         OwnCodeError: the metric fails, or returns something other than a number.
     """
-    from pipelines.support import cuda
+    from pipelines.support.machine import cuda
 
     on_gpu = entry.device is None and settings.GPUS.get() != 0 and cuda.usable()
     pool = PiecePool(entry, "the metric", "cuda" if on_gpu else "cpu")

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines.monitoring import Points
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 
 
 def read(root: Path, run_key: str) -> Points:

@@ -9,7 +9,7 @@ from typing import Protocol
 import numpy as np
 
 from pipelines.monitoring import COLLAPSE, Images, Metrics, Points, score_name
-from pipelines.support import status
+from pipelines.support.console import status
 
 _INTERVAL = 5.0
 """Seconds between progress lines."""

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
-from pipelines.support import user_code
 from pipelines.support.errors import VSRError, unknown
+from pipelines.support.importing import user_code
 
 T = TypeVar("T")
 
@@ -62,7 +62,7 @@ def create(reference: str, root: Path, call: Callable[[Callable[..., Any]], T]) 
     """Import a user's class or function, and return `call(code)`. Raises like `imported`.
 
     A class may look others up in a registry, which only an `__init__.py` that was put off would
-    fill (`support/package_inits.py`). If it fails, those files run and it is tried again.
+    fill (`support/importing/package_inits.py`). If it fails, those files run and it is tried again.
     """
     with imported(reference, root) as code:
         try:

@@ -21,7 +21,8 @@ from typing import Any, NamedTuple
 
 import filelock
 
-from pipelines.support import atomic, checkout, digests
+from pipelines.support import checkout
+from pipelines.support.disk import atomic, digests
 
 FILE = Path("own-code.lock")
 

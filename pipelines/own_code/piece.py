@@ -16,7 +16,8 @@ from pipelines.own_code import loading, observed
 from pipelines.own_code.loading import OwnCodeError
 from pipelines.own_code.watching import Watch
 from pipelines.params.own_code import OwnCode
-from pipelines.support import files, user_code
+from pipelines.support.disk import files
+from pipelines.support.importing import user_code
 
 if TYPE_CHECKING:
     from torch import Tensor

@@ -20,8 +20,10 @@ from typing import Any
 
 from pipelines.own_code import observed
 from pipelines.own_code.observed import Use
-from pipelines.support import checkout, checks, files, user_code
+from pipelines.support import checkout
+from pipelines.support.disk import checks, files
 from pipelines.support.errors import VSRError
+from pipelines.support.importing import user_code
 
 _OF_THE_PIPELINE = (
     *(f"data/{name}" for name in ("code", "guides", "hr", "lr", "priors", "restored")),

@@ -8,8 +8,8 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
+from pipelines.support.console.spelling import likely_meant
 from pipelines.support.errors import unknown
-from pipelines.support.spelling import likely_meant
 
 Schema = dict[str, Any]
 Location = tuple[int | str, ...]

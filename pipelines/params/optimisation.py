@@ -65,7 +65,7 @@ class OwnOptimiser(OwnCode):
     It is created as `code(parameter_groups, lr=rate, **options)`.
     """
 
-    trial = "pipelines.training.trials:try_optimiser"
+    trial = "pipelines.training.preflight.trials:try_optimiser"
 
     @model_validator(mode="after")
     def _check_no_rate(self) -> Self:
@@ -81,7 +81,7 @@ class OwnSchedule(OwnCode):
     options set them, `total_steps` is the recipe's `iterations` and `max_lr` is its `rate`.
     """
 
-    trial = "pipelines.training.trials:try_schedule"
+    trial = "pipelines.training.preflight.trials:try_schedule"
 
     schedulers: Annotated[list[OwnCode], Field(min_length=1)] | None = optional()
     """The schedulers that `SequentialLR` or `ChainedScheduler` combines, each with its `code` and

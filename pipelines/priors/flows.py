@@ -29,8 +29,8 @@ from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import Clip, ClipAttributes, Frame, Store
-from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cuda import without_tf32
 
 Model = params.Raft | params.Dis
 

@@ -21,8 +21,8 @@ from pipelines.clips.levels import to_tensor
 from pipelines.degradations import recipes
 from pipelines.params import Adaptation
 from pipelines.restoring import kernel
-from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cuda import without_tf32
 
 OPTIMISERS = {"adam": torch.optim.Adam, "sgd": torch.optim.SGD}
 

@@ -7,8 +7,9 @@ from contextlib import contextmanager
 
 import torch
 
-from pipelines.support import cuda, settings
+from pipelines.support import settings
 from pipelines.support.errors import VSRError, unknown
+from pipelines.support.machine import cuda
 
 DEVICES = ("cpu", "cuda", "mps")
 

@@ -27,9 +27,9 @@ from pipelines.restoring.meta_counters import work
 from pipelines.restoring.restore import TILE_OVERLAP, check_passes, windows
 from pipelines.restoring.speed import PLAIN, Speed, running
 from pipelines.restoring.tiles import Size, tiles
-from pipelines.support import files
-from pipelines.support.cpu import free_memory
+from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import free_memory
 from pipelines.weights import pretrained
 
 TRIAL_SECONDS = 0.3

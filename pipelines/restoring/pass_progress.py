@@ -8,7 +8,7 @@ import numpy as np
 
 from models import Network
 from models.common.registry import can_stream
-from pipelines.support import progress
+from pipelines.support.console import progress
 
 
 def reported(

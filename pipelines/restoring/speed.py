@@ -19,8 +19,8 @@ from models.native.convolution import use_native
 from pipelines import networks
 from pipelines.restoring.compilation import RECOMPILE_LIMIT, compile_parts, compiler_errors
 from pipelines.restoring.devices import apple_errors
-from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError, unknown
+from pipelines.support.machine.cuda import without_tf32
 
 Precision = Literal["float32", "tf32", "bfloat16"]
 

@@ -11,9 +11,10 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import experiments
 from pipelines.runtime.git import git
-from pipelines.support import digests, settings
+from pipelines.runtime.hooks import experiments
+from pipelines.support import settings
+from pipelines.support.disk import digests
 
 DETACHED = "HEAD"
 """Stands for the branch if none is checked out. Git allows no branch of this name."""

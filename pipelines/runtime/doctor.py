@@ -12,8 +12,9 @@ from importlib import metadata
 import psutil
 
 from pipelines import params
-from pipelines.support import checkout, cuda, settings
+from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
+from pipelines.support.machine import cuda
 
 
 @dataclass(frozen=True)

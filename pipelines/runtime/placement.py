@@ -12,8 +12,9 @@ from typing import TypeVar
 from pipelines.clips.store import Store
 from pipelines.runtime import resources
 from pipelines.runtime.ray import devices_used
-from pipelines.support import checkout, cuda, numerics, settings
-from pipelines.support.cpu import importing_torch
+from pipelines.support import checkout, settings
+from pipelines.support.machine import cuda, numerics
+from pipelines.support.machine.cpu import importing_torch
 
 T = TypeVar("T")
 

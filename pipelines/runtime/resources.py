@@ -6,7 +6,7 @@ Every function raises `VSRError` if its environment variable has an invalid valu
 from __future__ import annotations
 
 from pipelines.support import settings
-from pipelines.support.cpu import usable_cores
+from pipelines.support.machine.cpu import usable_cores
 
 JOINABLE = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"
 """Ray's variable that lets other machines join a cluster; despite its name, also on Linux."""

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from pipelines.own_code import observed
 from pipelines.runtime import job
 from pipelines.runtime.submission import Submission, pack
-from pipelines.support.atomic import write
+from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

@@ -17,10 +17,10 @@ from typing import Generic, Protocol, TypeVar
 from pipelines.runtime.resources import cores, parallel_stages
 from pipelines.runtime.trial import ledger
 from pipelines.support import settings
-from pipelines.support.cpu import importing_torch, prepare_process
+from pipelines.support.console.progress import Progress, listening
 from pipelines.support.errors import VSRError, mistake
-from pipelines.support.numerics import one_thread
-from pipelines.support.progress import Progress, listening
+from pipelines.support.machine.cpu import importing_torch, prepare_process
+from pipelines.support.machine.numerics import one_thread
 
 log = logging.getLogger(__name__)
 

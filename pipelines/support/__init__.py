@@ -1,1 +1,13 @@
-"""Utilities for all other packages: errors, settings, files, downloads, threads and progress."""
+"""Utilities for all other packages. They know nothing of params, clips or stages.
+
+Read `errors.py` first: it has the exception for every error that a user can fix. `settings.py` has
+the `VSR_*` environment variables.
+
+- `console/` has all that a user reads in the terminal: messages, progress and exits.
+- `disk/` writes, checks and downloads files.
+- `machine/` sets up the processor and looks at the GPU.
+- `importing/` loads a user's classes, and `checkout.py` locates our own code and the workspace.
+
+The other files are small and stand alone: `arguments.py`, `colour.py`, `limits.py`, `patching.py`,
+`psnr.py` and `spreadsheets.py`.
+"""

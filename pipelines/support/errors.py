@@ -6,7 +6,7 @@ import difflib
 import re
 from collections.abc import Iterable
 
-from pipelines.support.spelling import likely_meant
+from pipelines.support.console.spelling import likely_meant
 
 
 class VSRError(Exception):

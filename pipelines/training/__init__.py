@@ -2,16 +2,18 @@
 
 Read `loop.py` first. Its `fit` trains a `Task`, which supplies networks, samples and losses.
 
-- The tasks: `restoration.py` for networks that restore clips, with `meta.py` for meta-learning;
-  `flow.py` and `autoencoder.py` for their parts. `experiment.py` and `tasks.py` build a task from
-  the params.
-- A network in training is a `Learner` (`learners.py`). Its parameters are sorted by `groups.py`, and
-  updated by `optimisation/` at the rates of `schedules.py`. `ranks.py` keeps workers in step.
-- `objective.py` turns a recipe's losses into terms: ours from `losses.py`, or a user's through
-  `own_loss.py`. `adversarial.py` adds a discriminator.
-- `batches/` makes the samples, and `validation/` scores the network during the training.
-- The first weights come from `initial.py`, `warm_start.py` and `given_weights.py`. `state.py` writes
-  checkpoints, and `saved_network.py` the finished network.
-- Before a training, `preflight/` and `trials.py` look for faults, and `memory.py` and `pace.py`
-  estimate its memory and time.
+- The tasks are `restoration.py` for networks that restore clips, and `meta.py` for meta-learning.
+  `experiment.py` and `tasks.py` build them from the params.
+- A network in training is a `Learner` (`learners.py`). `ranks.py` keeps its copies on several workers
+  equal, and `recompute.py` saves memory in its backward pass.
+- `state.py` writes checkpoints, and `saved_network.py` the finished network.
+
+The folders follow the course of a training:
+
+1. `preflight/` looks for faults, and `costs/` estimates the memory and the time.
+2. `starts/` gives the network its initial weights.
+3. `batches/` draws the samples.
+4. `objectives/` computes the losses.
+5. `optimisation/` updates the weights.
+6. `validation/` scores the network from time to time.
 """

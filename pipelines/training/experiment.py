@@ -19,15 +19,15 @@ from pipelines.params.methods import published_profile
 from pipelines.params.own_code import OwnCode, entries_in
 from pipelines.params.references import IN_STEP, NO_PRIOR
 from pipelines.restoring.prompts import tell
-from pipelines.support import files
+from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.preflight import check_discriminator, rehearsal
 from pipelines.training.restoration import Restoration
 from pipelines.training.saved_network import Record
+from pipelines.training.starts.warm_start import Beginning, begin_with
 from pipelines.training.tasks import restoration_task
-from pipelines.training.warm_start import Beginning, begin_with
 
 _OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "frozen")
 """Record fields that an untrained experiment copies from its initial checkpoint."""

@@ -20,7 +20,7 @@ from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.samplers import Source
-from pipelines.training.objective import RESTORED, float_outputs
+from pipelines.training.objectives.objective import RESTORED, float_outputs
 from pipelines.training.restoration import Restoration
 
 Weights = dict[str, Tensor]

@@ -18,16 +18,18 @@ from models.common.interpolation import interpolate_frames
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.restoring.compilation import compile_parts
+from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
-from pipelines.support.notes import Note, listed
-from pipelines.training import groups, objective, validation
-from pipelines.training.adversarial import Adversary
+from pipelines.training import validation
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
 from pipelines.training.loop import AUTOCAST
-from pipelines.training.objective import RESTORED, float_outputs
+from pipelines.training.objectives import objective
+from pipelines.training.objectives.adversarial import Adversary
+from pipelines.training.objectives.objective import RESTORED, float_outputs
+from pipelines.training.optimisation import groups
 from pipelines.training.recompute import recompute
 
 DISCRIMINATOR = "discriminator"

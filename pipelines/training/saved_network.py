@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypedDict, cast
 from safetensors import safe_open
 
 from pipelines import params
-from pipelines.support import digests, files
+from pipelines.support.disk import digests, files
 from pipelines.support.errors import VSRError, check_version
 
 if TYPE_CHECKING:  # importing torch takes seconds, and reading a record does not need it

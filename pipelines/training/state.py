@@ -13,7 +13,7 @@ import torch
 from torch import Tensor
 
 from models.checkpoints import FROZEN, checksum, trained_weights
-from pipelines.support import files
+from pipelines.support.disk import files
 from pipelines.support.errors import VSRError, check_version
 
 VERSION = 3

@@ -13,16 +13,21 @@ from pipelines import networks
 from pipelines.clips.store import Store
 from pipelines.params import Training
 from pipelines.priors import kinds
+from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
-from pipelines.support.notes import Note
 from pipelines.training import saved_network
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.latents import LATENTS, WithLatents
 from pipelines.training.batches.samplers import source
-from pipelines.training.initial import Layer, initialise_near_base, initialise_unset, recorded_draws
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
-from pipelines.training.warm_start import begin_with
+from pipelines.training.starts.initial import (
+    Layer,
+    initialise_near_base,
+    initialise_unset,
+    recorded_draws,
+)
+from pipelines.training.starts.warm_start import begin_with
 
 
 def restoration_task(

@@ -12,7 +12,7 @@ from typing import Any
 import ffmpeg
 import numpy as np
 
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError, unknown
 from pipelines.video.decoding import matrix_of
 from pipelines.video.frames import (

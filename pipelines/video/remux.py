@@ -25,7 +25,7 @@ import av
 import ffmpeg
 import numpy as np
 
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 from pipelines.video.comparison import compare
 from pipelines.video.encoding import MUXERS, start_encoding

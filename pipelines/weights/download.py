@@ -6,10 +6,10 @@ import os
 import tempfile
 from pathlib import Path
 
-from pipelines.support import atomic
-from pipelines.support.digests import sha256 as digest
-from pipelines.support.downloads import Unreachable as Unreachable
-from pipelines.support.downloads import fetch
+from pipelines.support.disk import atomic
+from pipelines.support.disk.digests import sha256 as digest
+from pipelines.support.disk.downloads import Unreachable as Unreachable
+from pipelines.support.disk.downloads import fetch
 from pipelines.support.errors import VSRError
 
 

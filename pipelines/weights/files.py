@@ -8,7 +8,8 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.params.base import is_path
-from pipelines.support import checkout, digests, downloads, files, settings
+from pipelines.support import checkout, settings
+from pipelines.support.disk import digests, downloads, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.download import Unreachable, WrongChecksum, download
 from pipelines.weights.registry import COPIES, REGISTRY, Weights, find, recognise

@@ -21,7 +21,7 @@ from models.common import frozen
 from models.common.frozen import LAYOUTS, Source
 from pipelines import params
 from pipelines.params.base import HUB_NAME
-from pipelines.support import atomic, digests, downloads, files
+from pipelines.support.disk import atomic, digests, downloads, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, Missing, folders
 

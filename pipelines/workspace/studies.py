@@ -18,7 +18,8 @@ import yaml
 
 from pipelines import params
 from pipelines.params import yaml_files
-from pipelines.support import atomic, checkout
+from pipelines.support import checkout
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
 

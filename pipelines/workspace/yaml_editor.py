@@ -20,8 +20,8 @@ import yaml
 
 from pipelines import params
 from pipelines.params.inheritance import DEFAULTS
-from pipelines.support import atomic
-from pipelines.support.atomic import temporary_path
+from pipelines.support.disk import atomic
+from pipelines.support.disk.atomic import temporary_path
 from pipelines.support.errors import VSRError
 
 Keys = Sequence[str]

@@ -14,21 +14,21 @@ from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Store
 from pipelines.evaluation import misalignment, protocols, versions
 from pipelines.evaluation.clips import ClipResult, Score, combine
+from pipelines.evaluation.collected_scores import KnownScores
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
-from pipelines.evaluation.known import KnownScores
 from pipelines.evaluation.pictures import FILMED, pictured
 from pipelines.evaluation.score import available, metrics_by_protocol, unavailable
 from pipelines.metrics import consistency
 from pipelines.results import Restored
 from pipelines.runtime import placement, workers
-from pipelines.runtime.dvc import data_checks
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.runtime.reuse import earlier
+from pipelines.runtime.scheduler import data_checks
 from pipelines.runtime.tracking import tracked
 from pipelines.runtime.tracking.ahead import Call
-from pipelines.support.atomic import file_name
+from pipelines.support.disk.atomic import file_name
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, begin, data, end
 

@@ -12,7 +12,7 @@ from pipelines.clips.store import Store
 from pipelines.results import MEASURED, Timing
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.reuse import earlier
-from pipelines.support.cpu import usable_cores
+from pipelines.support.machine.cpu import usable_cores
 from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
 

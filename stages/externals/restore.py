@@ -23,8 +23,8 @@ from pipelines.results import Restored
 from pipelines.runtime import workers
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError, unknown
-from pipelines.support.progress import Progress
 from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
 

@@ -11,7 +11,7 @@ from pipelines.external.command import Tool
 from pipelines.params import External
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
-from pipelines.support.atomic import file_name
+from pipelines.support.disk.atomic import file_name
 from stages.common import ROOT
 
 _OURS = (

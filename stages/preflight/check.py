@@ -12,7 +12,8 @@ from pipelines.datasets import locations
 from pipelines.evaluation import protocols
 from pipelines.params import controls
 from pipelines.params.cells import possible_stores
-from pipelines.runtime.dvc import cells_file, data_checks, readiness
+from pipelines.runtime.hooks import cells_file
+from pipelines.runtime.scheduler import data_checks, readiness
 from stages.common import ROOT, main
 
 

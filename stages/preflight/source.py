@@ -6,7 +6,8 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.datasets.locations import how_to_get
-from pipelines.runtime.dvc import remote, sources
+from pipelines.runtime.hooks import sources
+from pipelines.runtime.storage import remote
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, main

@@ -13,10 +13,11 @@ from skimage import data
 
 from pipelines import params, results
 from pipelines.clips.store import Store
-from pipelines.evaluation.known import KnownScores
+from pipelines.evaluation.collected_scores import KnownScores
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import integrity, lineage
+from pipelines.runtime.dvc import lineage
 from pipelines.runtime.reuse import freshness
+from pipelines.runtime.storage import integrity
 from pipelines.runtime.tracking import mirror, stage_runs
 from tests.support.project import IDENTITY, ROOT, Project, recall_analyses
 

@@ -18,7 +18,7 @@ import torch
 from pipelines import networks, params, results
 from pipelines.clips.store import Store
 from pipelines.runtime.shortcuts.fork_server import preload
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.training import state
 from pipelines.training.batches.latents import LATENTS, WithLatents
 from pipelines.weights import pretrained

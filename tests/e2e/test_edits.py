@@ -19,8 +19,8 @@ from skimage import data
 import vsr as api
 from pipelines.clips.store import Store
 from pipelines.runtime.dvc import lockfile
-from pipelines.runtime.dvc.cache import md5_of
 from pipelines.runtime.reuse import freshness
+from pipelines.runtime.storage.cache import md5_of
 from pipelines.training import saved_network
 from tests.support import damage
 from tests.support.project import IDENTITY, workspace

@@ -207,7 +207,7 @@ def test_the_startup_hook_runs_only_in_our_workspaces(folder, command, runs, tmp
     for action in (
         "vsr._startup.prefer_own_packages",
         "vsr._startup._fork_stages",
-        "pipelines.runtime.dvc.hook.prepare",
+        "pipelines.runtime.hooks.hook.prepare",
         "pipelines.runtime.shortcuts.dvc_experiments.install",
     ):
         monkeypatch.setattr(action, lambda *_: calls.append(1))

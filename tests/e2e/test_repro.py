@@ -286,7 +286,7 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
         replace_text(
             project.root / "models/backbones/recurrent.py", '"""', '# A comment.\n"""Edited: '
         ),
-        add_code(project.root / "pipelines/support/progress.py"),
+        add_code(project.root / "pipelines/support/console/progress.py"),
     ]
     assert stages_run(project.run("dvc", "repro")) == {"code"}
     for undo in undone:

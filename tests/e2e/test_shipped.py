@@ -7,7 +7,7 @@ import pytest
 
 from pipelines import weights
 from pipelines.restoring.measure import hardware
-from pipelines.support.digests import sha256
+from pipelines.support.disk.digests import sha256
 from pipelines.weights.catalogue import SHIPPED
 from tests.support.front_door import VSR
 

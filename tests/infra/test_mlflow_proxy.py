@@ -13,7 +13,7 @@ import vsr
 from pipelines.results import load
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import tracked
-from pipelines.support.digests import sha256
+from pipelines.support.disk.digests import sha256
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from tests.support import fabricated

@@ -12,8 +12,8 @@ import models
 from models import Network
 from pipelines.clips.store import Store
 from pipelines.training.batches.samplers import Degraded
-from pipelines.training.initial import initialise_near_base
 from pipelines.training.restoration import Restoration
+from pipelines.training.starts.initial import initialise_near_base
 from tests.support.checkpoint_files import in_mmagic, same
 from tests.support.moving import training
 

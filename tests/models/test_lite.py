@@ -18,7 +18,7 @@ from pipelines.clips.levels import to_tensor
 from pipelines.params import Parallax
 from pipelines.restoring.cost import cost
 from pipelines.training import saved_network
-from pipelines.training.warm_start import begin_with
+from pipelines.training.starts.warm_start import begin_with
 from tests.support.front_door import moving
 from tests.support.networks.tiny_networks import small
 

@@ -32,8 +32,8 @@ from models.seem import SEEM
 from pipelines.priors.kinds import KINDS
 from pipelines.restoring.cost import ShapesOnly, cost
 from pipelines.restoring.restore import neighbours
-from pipelines.training.groups import groups
 from pipelines.training.learners import Learner
+from pipelines.training.optimisation.groups import groups
 from tests.support.checkpoint_files import same
 from tests.support.moving import training
 from tests.support.networks.tiny_networks import (

@@ -28,9 +28,9 @@ from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import generator
 from pipelines.training.batches.samplers import Degraded
-from pipelines.training.initial import initialise_near_base
 from pipelines.training.preflight import check_discriminator
 from pipelines.training.restoration import Restoration
+from pipelines.training.starts.initial import initialise_near_base
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import training
 

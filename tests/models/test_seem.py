@@ -17,7 +17,7 @@ from models.common.priors import MASK_CHANNELS
 from models.seem import SEEM, Representation
 from pipelines.priors.kinds import mask_planes
 from pipelines.restoring.cost import cost
-from pipelines.training.initial import initialise_near_base
+from pipelines.training.starts.initial import initialise_near_base
 from tests.references.plain_edvr import (
     Flow,
     flow_of,

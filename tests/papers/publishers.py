@@ -40,7 +40,7 @@ class Publishers(http.server.ThreadingHTTPServer):
         self.python = install(wheel(folder), folder / "env")
         self.installed = next(folder.glob("env/lib/*/site-packages"))
         here = f'    url = "http://127.0.0.1:{self.server_port}/" + requests.utils.quote(url, "")\n'
-        self.rewrite("pipelines/support/downloads.py", r"(?=    if settings.OFFLINE)", here)
+        self.rewrite("pipelines/support/disk/downloads.py", r"(?=    if settings.OFFLINE)", here)
         shape = f"Shape({length}, {size[0]}, {size[1]})"
         self.rewrite("pipelines/clips/corpora/*.py", r"Shape\([\w()]+, \d+, \d+\)", shape)
         for published, count in {

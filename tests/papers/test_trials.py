@@ -16,7 +16,7 @@ import torch
 from models.diffusion.star import star_release
 from pipelines import params
 from pipelines.datasets.registry import DATASETS
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.workspace import studies
 from tests.papers import archives
 from tests.papers.publishers import Publishers

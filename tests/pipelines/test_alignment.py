@@ -23,7 +23,7 @@ from pipelines.evaluation.given import IngestGiven
 from pipelines.external import conformance, inputs, losses
 from pipelines.external.folder import Results
 from pipelines.params.alignment import Aligned
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from tests.pipelines.test_external import workspace
 from tests.support import stand_in

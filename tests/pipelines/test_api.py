@@ -13,7 +13,7 @@ from PIL import Image
 
 import models
 from pipelines import api, params
-from pipelines.support.cuda import without_tf32
+from pipelines.support.machine.cuda import without_tf32
 from tests.support import fabricated
 from tests.support.front_door import moving, pngs, put, run_ffmpeg
 from tests.support.networks.small_basicvsr import small

@@ -22,7 +22,7 @@ from pipelines.clips.store import Store
 from pipelines.evaluation.clips import Score, combine
 from pipelines.external import conformance, inputs
 from pipelines.external.command import Tool
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
 from tests.support.front_door import error, film, moving, put, resized, stored

@@ -17,7 +17,7 @@ from pipelines.clips import readers
 from pipelines.clips.corpora.testsets import RELEASES
 from pipelines.datasets import motion
 from pipelines.datasets.registry import DATASETS, Archive
-from pipelines.runtime.dvc import data_checks
+from pipelines.runtime.scheduler import data_checks
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
 from tests.papers.archives import tarred, zipped

@@ -19,7 +19,7 @@ from pathlib import Path
 import boto3
 from moto.server import ThreadedMotoServer
 
-from pipelines.runtime.dvc.cache import md5_of
+from pipelines.runtime.storage.cache import md5_of
 from tests.support import damage
 from tests.support.project import clone, smallest
 from tests.support.s3_faults import s3_faults

@@ -29,7 +29,7 @@ from pathlib import Path
 
 import psutil
 
-from pipelines.runtime.dvc.cache import md5_of
+from pipelines.runtime.storage.cache import md5_of
 from tests.support.project import ROOT, workspace
 
 STAGE = "train@net"

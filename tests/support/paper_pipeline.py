@@ -19,7 +19,7 @@ from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.key import Keys
 from pipelines.runtime.reuse.run import Run
 from pipelines.runtime.reuse.today import Today
-from pipelines.support import digests
+from pipelines.support.disk import digests
 
 TRAINING = {
     **{"iterations": 2, "batch": 2, "crop": 8, "clip_length": 1, "validate_every": 2, "seed": 0},

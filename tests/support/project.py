@@ -22,7 +22,7 @@ import psutil
 import yaml
 
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import hook
+from pipelines.runtime.hooks import hook
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from tests.support import choices, forking

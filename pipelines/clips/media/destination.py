@@ -13,7 +13,7 @@ import numpy as np
 
 from pipelines import video
 from pipelines.clips.media.source import Footage
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 from pipelines.video import image_metadata
 from pipelines.video.frames import subsampling

@@ -29,7 +29,7 @@ from pipelines.clips.storage.layout import (
     write_manifest,
 )
 from pipelines.clips.storage.spans import MAGIC_BYTES, Span, whole_shard
-from pipelines.support.atomic import atomic_folder, file_name, write
+from pipelines.support.disk.atomic import atomic_folder, file_name, write
 from pipelines.support.errors import VSRError
 
 SHARD_BYTES = 256 * 2**20

@@ -8,7 +8,7 @@ from pipelines.params import Params
 from pipelines.params.rising_rates import rate_rose
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc.lockfile import Entry
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.workspace import costs
 
 

@@ -6,11 +6,12 @@ from pathlib import Path
 
 from pipelines.clips import places
 from pipelines.params import Footage, Params
-from pipelines.runtime.dvc import cells_file, lockfile
-from pipelines.runtime.dvc.cache import md5_of
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.hooks import cells_file
 from pipelines.runtime.reuse import footage, held_out, workspace
 from pipelines.runtime.reuse.key import INGESTS
+from pipelines.runtime.storage.cache import md5_of
 
 
 def record_splits(root: Path, loaded: Params) -> list[str]:

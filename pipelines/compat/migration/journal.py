@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pipelines.compat.migration.plan import Plan
 from pipelines.runtime.dvc.lockfile import LOCK
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 
 _BACKUPS = Path(".vsr/before-migration")
 _PLAN = "plan.json"

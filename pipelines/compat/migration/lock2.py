@@ -13,10 +13,11 @@ from pipelines.compat.migration import params2, releases
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.dvc import lockfile
-from pipelines.runtime.dvc.cache import Cache
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.support import checkout, digests
+from pipelines.runtime.storage.cache import Cache
+from pipelines.support import checkout
+from pipelines.support.disk import digests
 
 
 def convert(entries: Entries, root: Path, cache: Cache) -> Entries:

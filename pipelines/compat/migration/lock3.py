@@ -6,8 +6,9 @@ import hashlib
 from pathlib import Path
 
 from pipelines.params import Params
-from pipelines.runtime.dvc import lockfile, sources
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entries
+from pipelines.runtime.hooks import sources
 
 
 def convert(entries: Entries, root: Path, loaded: Params) -> list[str]:

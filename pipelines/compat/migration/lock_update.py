@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING
 from pipelines import params
 from pipelines.compat.migration import corrections, footage, lock1, lock2, lock3, releases
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, lockfile
-from pipelines.runtime.dvc.cache import Cache
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.hooks import cells_file
+from pipelines.runtime.storage.cache import Cache
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

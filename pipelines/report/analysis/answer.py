@@ -24,7 +24,7 @@ from pipelines.report.analysis.statistics import (
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
 from pipelines.results import Cell, Scores
-from pipelines.support.notes import briefly as briefly
+from pipelines.support.console.notes import briefly as briefly
 
 QUESTION = (
     "Which video super-resolution method is best for footage with a given degradation, "

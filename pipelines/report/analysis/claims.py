@@ -12,7 +12,7 @@ from pipelines.params import Claim, Params, controls
 from pipelines.report.analysis import facts, overview, statistics, tables
 from pipelines.report.analysis.statistics import Difference
 from pipelines.results import Cell
-from pipelines.support.notes import counted
+from pipelines.support.console.notes import counted
 
 CONFIRMED, NOT_SIGNIFICANT, CONTRADICTED = "confirmed", "not significant", "contradicted"
 NEGLIGIBLE = "negligible"

@@ -30,7 +30,7 @@ from pipelines.report.papers.citations import TEST_SETS, test_set
 from pipelines.report.papers.comparable import comparable
 from pipelines.report.papers.published import Published, headline
 from pipelines.results import MEASURED, Cell, Cost, Timing, read_measured
-from pipelines.support.notes import counted
+from pipelines.support.console.notes import counted
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from pydantic import BaseModel
 
 from pipelines.params import Choice, Schedule, Step
 from pipelines.params.own_code import OwnCode
-from pipelines.support.notes import counted
+from pipelines.support.console.notes import counted
 
 _ROLES = {"losses": "loss", "augment": "augmentation", "degradation": "degradation step"}
 """What the code under a key of a training is, if the key itself does not say so."""

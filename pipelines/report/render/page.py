@@ -33,7 +33,7 @@ from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
 from pipelines.report.viewers import preferences
 from pipelines.results import Cell, current, load
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 
 Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
 """Test pairs, each with its applicable results in the order of the methods."""

@@ -10,7 +10,7 @@ from pathlib import Path
 from pydantic import BaseModel, ValidationError
 
 from pipelines.report.render import templates
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 
 IN_RESULTS = Path("results/_preview.json")

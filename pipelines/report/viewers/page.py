@@ -12,8 +12,8 @@ from pipelines.report.analysis import restored
 from pipelines.report.render import pictures, templates
 from pipelines.report.viewers import votes
 from pipelines.results import Cell
-from pipelines.support import digests
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk import digests
+from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 from pipelines.video.images import encode_png
 

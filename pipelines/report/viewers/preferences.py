@@ -19,7 +19,7 @@ from pipelines.report.analysis import tables
 from pipelines.report.viewers import votes
 from pipelines.report.viewers.votes import Stimulus
 from pipelines.results import Cell, current
-from pipelines.support.notes import briefly
+from pipelines.support.console.notes import briefly
 
 if TYPE_CHECKING:
     from pipelines.report.viewers.scaling import Estimate

@@ -12,8 +12,8 @@ from pathlib import Path, PurePosixPath
 from pydantic import TypeAdapter
 
 from pipelines.results import Record
-from pipelines.support import atomic, digests
 from pipelines.support.checkout import VOTES
+from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
 
 COLUMNS = ("viewer", "left", "right", "chosen")

@@ -33,9 +33,9 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.spynet": _OF_NETWORKS,
     PARALLAX: "its fingerprint is the `source` of its corpora, which ingest depends on",
     "pipelines.support.checkout": "locates the code",
-    "pipelines.support.checks": "decides how often stored bytes are checked",
-    "pipelines.support.digests": "every implementation of SHA-256 gives the same hash",
-    "pipelines.support.downloads": "downloaded files are verified",
+    "pipelines.support.disk.checks": "decides how often stored bytes are checked",
+    "pipelines.support.disk.digests": "every implementation of SHA-256 gives the same hash",
+    "pipelines.support.disk.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
     "pipelines.compat": "aliases of moved modules, and migrations",
     "pipelines.own_code.observed": "records what a user's code uses",
@@ -46,15 +46,15 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.restoring.forecast": "messages",
     "pipelines.runtime": "decides where and when the work runs",
     "pipelines.monitoring.progress": "messages and curves",
-    "pipelines.support.atomic": "decides when outputs are published, not what they contain",
-    "pipelines.support.exits": "messages",
-    "pipelines.support.logs": "messages",
-    "pipelines.support.cpu": "decides how threads wait for each other",
-    "pipelines.support.progress": "messages",
+    "pipelines.support.disk.atomic": "decides when outputs are published, not what they contain",
+    "pipelines.support.console.exits": "messages",
+    "pipelines.support.console.logs": "messages",
+    "pipelines.support.machine.cpu": "decides how threads wait for each other",
+    "pipelines.support.console.progress": "messages",
     "pipelines.support.settings": "says where the work runs and which inputs are refused",
-    "pipelines.support.spelling": "messages",
-    "pipelines.support.status": "messages",
-    "pipelines.support.system": "names the operating system",
+    "pipelines.support.console.spelling": "messages",
+    "pipelines.support.console.status": "messages",
+    "pipelines.support.machine.system": "names the operating system",
     "stages.common": "starts and ends a stage",
 }
 """Modules and whole packages that cannot change the outputs of any stage, with the reason."""
@@ -131,7 +131,9 @@ def of_stage(name: str, code: Path) -> dict[str, Path]:
     """
     modules = follow(f"stages.{name}", code, {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})})
     modules.pop("stages", None)  # only starts the stage
-    modules |= follow("pipelines.support.numerics", code, WITHOUT_EFFECT)  # the runtime applies it
+    modules |= follow(
+        "pipelines.support.machine.numerics", code, WITHOUT_EFFECT
+    )  # the runtime applies it
     packages = {
         module: file.parent for module, file in modules.items() if file.name == "__init__.py"
     }

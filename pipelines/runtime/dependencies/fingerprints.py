@@ -19,8 +19,10 @@ import filelock
 
 from pipelines import params
 from pipelines.runtime.dependencies import code_deps, imports, named_files, of_own_code
-from pipelines.support import atomic, checkout, digests, user_code
+from pipelines.support import checkout
+from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
+from pipelines.support.importing import user_code
 
 T = TypeVar("T")
 

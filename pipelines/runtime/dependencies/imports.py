@@ -19,7 +19,7 @@ from typing import Any, TypeVar, cast
 from pipelines.compat import moved
 from pipelines.runtime.dependencies import syntax
 from pipelines.runtime.dependencies.syntax import ALL, Syntax
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 
 PACKAGES = ("stages", "pipelines", "models")

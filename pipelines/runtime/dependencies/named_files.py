@@ -13,8 +13,10 @@ from pathlib import Path
 from pipelines import params
 from pipelines.own_code import observed
 from pipelines.params.own_code import entries_in
-from pipelines.support import checkout, digests, user_code
+from pipelines.support import checkout
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
+from pipelines.support.importing import user_code
 
 _OF_THE_PIPELINE = {"data", "datasets", "mlruns", "report", "results", checkout.NETWORKS.name}
 _TENSORS = (".bin", ".ckpt", ".mat", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensors")

@@ -20,8 +20,8 @@ from pipelines.own_code import observed, watching
 from pipelines.params import OwnMetric
 from pipelines.params.own_code import OwnCode, entries_in
 from pipelines.runtime.dependencies import imports, named_files
-from pipelines.support import user_code
 from pipelines.support.errors import VSRError
+from pipelines.support.importing import user_code
 
 _METRIC_KEYS = ("weights", "sha256", "code", "takes", "reference", "options")
 """The keys that a metric's values depend on, in the order in which its digest has them."""

@@ -1,10 +1,14 @@
-"""Everything that talks to DVC, which runs the stages and stores their outputs.
+"""Reads DVC's view of a workspace: its stages, their inputs, and the records of their runs.
 
-Read `repro.py` first. It is `vsr repro`: it finds the outdated stages (`stage_graph.py`,
-`targets.py`), prints its plan (`plan.py`), and runs them in parallel (`display.py`). A plain `dvc`
-command enters through `hook.py`.
+Read `lineage.py` first. Every stage uses it to read its own params and inputs, and to name its work
+folder.
 
-Inside a stage, `lineage.py` reads the stage's inputs and names its work folder, and `unrecorded.py`
-keeps its outputs until DVC has recorded them. `cache.py` reads DVC's cache, `remote.py` and
-`uploads.py` move files from and to its remote, and `integrity.py` repairs damaged ones.
+- `stage_graph.py` builds DVC's whole graph and says which stages are outdated. `definitions.py`
+  reads single stages, which is much faster. `stage_name.py` parses a name such as `train@tiny`.
+- `lockfile.py` reads and writes dvc.lock, which has the last run of each stage. `run_cache.py` adds
+  the earlier runs.
+- `workspace_lock.py` lets one of our commands change a workspace at a time. `dvc_lock.py` waits for
+  the lock that DVC's own commands take.
+
+The stages' outputs are the subject of `runtime/storage/`, and running them of `runtime/scheduler/`.
 """

@@ -7,8 +7,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from pipelines.runtime.dvc import integrity, lockfile
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entry
+from pipelines.runtime.storage import integrity
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 

@@ -32,8 +32,8 @@ from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
-from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.hooks import experiments
 from pipelines.runtime.shortcuts.dvc_stage import defined_stage
 from pipelines.support.errors import VSRError
 

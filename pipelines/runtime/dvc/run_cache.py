@@ -15,9 +15,10 @@ from pathlib import Path
 
 from ruamel.yaml import YAML, YAMLError
 
-from pipelines.runtime.dvc import integrity, lockfile
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entry
-from pipelines.support import atomic, digests
+from pipelines.runtime.storage import integrity
+from pipelines.support.disk import atomic, digests
 
 _yaml = YAML(typ="safe")
 

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING
 from pipelines import params
 from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, dvc_lock, sources
+from pipelines.runtime.dvc import dvc_lock
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.hooks import cells_file, sources
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

@@ -8,10 +8,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from pipelines.runtime.dvc.cache import retry
 from pipelines.runtime.ray.file_cache import CHUNK_BYTES
 from pipelines.runtime.ray.periodic import repeating
-from pipelines.support import atomic, settings
+from pipelines.runtime.storage.cache import retry
+from pipelines.support import settings
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 from pipelines.training.state import is_damaged
 

@@ -25,8 +25,6 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines import params
 from pipelines.runtime.dependencies import named_files
-from pipelines.runtime.dvc import integrity
-from pipelines.runtime.dvc.cache import has_md5, md5_of
 from pipelines.runtime.ray import dvc_remote
 from pipelines.runtime.ray.file_cache import (
     CHUNK_BYTES,
@@ -36,7 +34,10 @@ from pipelines.runtime.ray.file_cache import (
     RemoteFiles,
     ahead,
 )
-from pipelines.support import atomic, checkout, checks, files, settings
+from pipelines.runtime.storage import integrity
+from pipelines.runtime.storage.cache import has_md5, md5_of
+from pipelines.support import checkout, settings
+from pipelines.support.disk import atomic, checks, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, folders
 

@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from pipelines.support import checks, settings
+from pipelines.support import settings
+from pipelines.support.disk import checks
 from pipelines.support.errors import VSRError
 
 T = TypeVar("T")

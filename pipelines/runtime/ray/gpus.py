@@ -12,8 +12,9 @@ import ray
 from ray.util.placement_group import placement_group, placement_group_table, remove_placement_group
 
 from pipelines.runtime.resources import wanted_gpus as wanted
-from pipelines.support import cuda, settings
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
+from pipelines.support.machine import cuda
 
 log = logging.getLogger(__name__)
 

@@ -29,8 +29,8 @@ from pipelines.runtime.ray.pool import Idle, Pool
 from pipelines.runtime.ray.sizing import pool_size
 from pipelines.runtime.workers import SizedTask
 from pipelines.support import settings
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 
 log = logging.getLogger(__name__)
 

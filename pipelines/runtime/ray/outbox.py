@@ -13,7 +13,7 @@ import numpy as np
 
 from pipelines.monitoring import Points
 from pipelines.monitoring.progress import Tracker
-from pipelines.support.atomic import write
+from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
 
 Kind = Literal["curves", "images"]

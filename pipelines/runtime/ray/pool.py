@@ -32,8 +32,8 @@ from pipelines.runtime.ray.task_errors import cause_of, raised_by_worker, summar
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.trial import ledger
 from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 
 log = logging.getLogger(__name__)
 

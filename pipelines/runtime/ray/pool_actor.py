@@ -16,11 +16,11 @@ import ray
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here
 from pipelines.runtime.workers import Job, Result, Worker
-from pipelines.support import numerics
-from pipelines.support.atomic import write
-from pipelines.support.cpu import importing_torch, prepare_process
+from pipelines.support.console.progress import listening
+from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import listening
+from pipelines.support.machine import numerics
+from pipelines.support.machine.cpu import importing_torch, prepare_process
 
 COUNT_SECONDS = 1.0
 """The interval at which actors write their clip's frame count, and the driver reads it."""

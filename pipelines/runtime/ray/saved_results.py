@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from pipelines.support.atomic import file_name, write
+from pipelines.support.disk.atomic import file_name, write
 
 log = logging.getLogger(__name__)
 

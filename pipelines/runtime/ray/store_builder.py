@@ -21,7 +21,7 @@ from pipelines.clips.storage import writer as writing
 from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
 from pipelines.runtime.workers import Job, Worker, run_here
-from pipelines.support import progress
+from pipelines.support.console import progress
 
 log = logging.getLogger(__name__)
 

@@ -57,8 +57,10 @@ from pipelines.runtime.resources import cores
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 from pipelines.runtime.trial import ledger
-from pipelines.support import numerics, settings, status
-from pipelines.support.cpu import keep_freed_memory
+from pipelines.support import settings
+from pipelines.support.console import status
+from pipelines.support.machine import numerics
+from pipelines.support.machine.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.loop import Task, fit
 from pipelines.training.state import Checkpoints, State, is_damaged, newest

@@ -15,7 +15,7 @@ from ray.util.scheduling_strategies import In, NodeLabelSchedulingStrategy
 
 from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
-from pipelines.support import logs
+from pipelines.support.console import logs
 
 log = logging.getLogger(__name__)
 

@@ -24,5 +24,5 @@ that a method gets on a test pair; for another tool, it holds the checksum of th
 | `freshness.py` | for the report and MLflow: the results that are outdated |
 
 The files down to `today.py` use neither DVC nor Ray. Whether stored bytes are intact is another
-question, which `runtime/dvc/integrity.py` answers.
+question, which `runtime/storage/integrity.py` answers.
 """

@@ -18,7 +18,7 @@ import pyarrow.parquet as pq
 
 from pipelines.priors.guides import MANIFEST
 from pipelines.runtime.reuse.run import Run
-from pipelines.support import digests
+from pipelines.support.disk import digests
 
 
 class StoredClip(NamedTuple):

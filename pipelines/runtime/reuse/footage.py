@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
-from pipelines.runtime.dvc import experiments, sources
+from pipelines.runtime.hooks import experiments, sources
 from pipelines.runtime.reuse.contents import Clips, StoredClip
 from pipelines.runtime.reuse.key import Key
 from pipelines.runtime.reuse.run import Run
-from pipelines.support import atomic, digests
+from pipelines.support.disk import atomic, digests
 
 if TYPE_CHECKING:  # the readers import OpenCV, which only a changed corpus needs
     from pipelines.clips.corpora.clips import SourceClip

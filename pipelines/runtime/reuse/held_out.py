@@ -23,9 +23,9 @@ from pipelines.params import Corpus, Footage, Split
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse.run import Run
 from pipelines.runtime.reuse.workspace import FinishedWork
-from pipelines.support import atomic
+from pipelines.support.console.notes import briefly
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
-from pipelines.support.notes import briefly
 
 log = logging.getLogger(__name__)
 

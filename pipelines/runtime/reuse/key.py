@@ -20,8 +20,8 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.reuse import settings
 from pipelines.runtime.reuse.contents import Clips, Content, Contents
 from pipelines.runtime.reuse.run import Run, folder_of
-from pipelines.support import digests
-from pipelines.support.notes import briefly
+from pipelines.support.console.notes import briefly
+from pipelines.support.disk import digests
 
 TRAININGS = ("train", "start")
 """The kinds of runs that may train a network. `start` makes an initial checkpoint of a part."""

@@ -6,8 +6,9 @@ import ast
 from contextlib import suppress
 from pathlib import Path
 
-from pipelines.support import checkout, user_code
+from pipelines.support import checkout
 from pipelines.support.errors import VSRError
+from pipelines.support.importing import user_code
 
 
 def find(root: Path, method: str, reference: str | None) -> dict[str, object]:

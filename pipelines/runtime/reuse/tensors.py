@@ -12,8 +12,8 @@ import json
 from contextlib import suppress
 from pathlib import Path
 
-from pipelines.runtime.dvc.cache import Cache
-from pipelines.support import atomic
+from pipelines.runtime.storage.cache import Cache
+from pipelines.support.disk import atomic
 
 _MEMORY = Path(".vsr", "tensors")
 """The folder that remembers each digest by the file's MD5, since a large network takes seconds."""

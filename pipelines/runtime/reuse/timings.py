@@ -18,8 +18,9 @@ from pipelines.results import Cost, Record, Timing
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.reuse import earlier
 from pipelines.runtime.reuse.key import Key
-from pipelines.support import atomic, settings
-from pipelines.support.cpu import all_threads
+from pipelines.support import settings
+from pipelines.support.disk import atomic
+from pipelines.support.machine.cpu import all_threads
 
 
 class _Shared(Record):

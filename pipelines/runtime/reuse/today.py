@@ -26,7 +26,7 @@ from pipelines.runtime.reuse.key import (
     without_test_clips,
 )
 from pipelines.runtime.reuse.run import Run, folder_of
-from pipelines.support.notes import briefly
+from pipelines.support.console.notes import briefly
 
 _NEW = "new"
 """The beginning of each placeholder."""

@@ -7,16 +7,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from pipelines.params import Params
-from pipelines.runtime.dvc import lineage, unrecorded
+from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.reuse import workspace
 from pipelines.runtime.reuse.key import changed_clips
 from pipelines.runtime.reuse.run import Run
 from pipelines.runtime.reuse.today import Today, agree_except_in
 from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.runtime.storage import unrecorded
 from pipelines.support import settings
+from pipelines.support.console.notes import briefly
 from pipelines.support.errors import VSRError
-from pipelines.support.notes import briefly
 from pipelines.training.saved_network import RECORD, WEIGHTS
 from pipelines.workspace import costs
 

@@ -11,17 +11,19 @@ from pipelines import params
 from pipelines.external import inputs
 from pipelines.priors import guides
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, integrity, lockfile, sources
-from pipelines.runtime.dvc.cache import Cache
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.definitions import Definitions
 from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.hooks import cells_file, sources
 from pipelines.runtime.reuse import footage, option_defaults, tensors
 from pipelines.runtime.reuse.contents import Contents
 from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.key import Key, Keys
 from pipelines.runtime.reuse.run import STAGE_CODE, Run
 from pipelines.runtime.reuse.today import Today
+from pipelines.runtime.storage import integrity
+from pipelines.runtime.storage.cache import Cache
 from pipelines.support.errors import VSRError
 
 

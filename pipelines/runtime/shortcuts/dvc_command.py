@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from functools import partialmethod
 from pathlib import Path
 
-from pipelines.support.exits import set_hooks
+from pipelines.support.console.exits import set_hooks
 
 if __name__ == "__main__":
     set_hooks()  # before the next imports, which take long enough to be interrupted
@@ -25,7 +25,7 @@ from dvc.stage.serialize import to_lockfile
 from dvc.utils.serialize import dumps_yaml, parse_yaml
 
 from pipelines.runtime.shortcuts import dvc_params
-from pipelines.support.atomic import write
+from pipelines.support.disk.atomic import write
 
 HEADER = "schema: '2.0'\nstages:\n"
 

@@ -26,7 +26,7 @@ from typing import Any
 from pipelines import params
 from pipelines.params import yaml_files
 from pipelines.runtime import branches
-from pipelines.runtime.dvc import cells_file, experiments
+from pipelines.runtime.hooks import cells_file, experiments
 from pipelines.runtime.shortcuts import is_known
 from pipelines.runtime.sweeps import overrides, points, scores
 from pipelines.runtime.sweeps.points import Point

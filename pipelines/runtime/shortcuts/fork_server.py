@@ -163,7 +163,7 @@ def preload(modules: Iterable[str]) -> None:
 
 
 def _start(address: str, on_demand: bool) -> subprocess.Popen[bytes]:
-    from pipelines.support.cpu import ENVIRONMENT
+    from pipelines.support.machine.cpu import ENVIRONMENT
 
     with _listen(address) as listener:
         # One thread, as Ray sets it: this fixes the order of summation.

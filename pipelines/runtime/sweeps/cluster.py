@@ -27,9 +27,10 @@ from pathlib import Path
 import psutil
 
 from pipelines.runtime.shortcuts import fork_server
-from pipelines.support import atomic, checkout, settings
+from pipelines.support import checkout, settings
+from pipelines.support.console.exits import translate_errors
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
-from pipelines.support.exits import translate_errors
 
 IDLE_SECONDS = 10.0
 """How long the cluster waits for another point. DVC's workers wait just as long."""

@@ -17,7 +17,7 @@ from pipelines.runtime.tracking.connection import (
     uri,
 )
 from pipelines.runtime.tracking.models import EXTERNAL, PATH, SHA256, as_default_store
-from pipelines.support import digests, downloads
+from pipelines.support.disk import digests, downloads
 from pipelines.support.errors import VSRError, unknown
 from pipelines.training.saved_network import RECORD, WEIGHTS
 

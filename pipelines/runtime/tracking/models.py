@@ -20,7 +20,7 @@ from pipelines.runtime.tracking.connection import (
 )
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.runtime.tracking.runs import Run, log_texts, surviving_deletion
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.training.saved_network import RECORD

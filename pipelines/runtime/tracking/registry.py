@@ -10,7 +10,7 @@ from pipelines import metrics
 from pipelines.params import Params, Suite, workspace
 from pipelines.results import Cell, current
 from pipelines.runtime import branches, tracking
-from pipelines.runtime.dvc import experiments
+from pipelines.runtime.hooks import experiments
 from pipelines.runtime.tracking import models
 from pipelines.runtime.tracking.aliases import SuiteAlias
 from pipelines.runtime.tracking.stage_runs import METHODS, training

@@ -18,7 +18,7 @@ import numpy as np
 
 from pipelines import params as workspace_params
 from pipelines.runtime import branches
-from pipelines.runtime.dvc import experiments
+from pipelines.runtime.hooks import experiments
 from pipelines.runtime.tracking import membership, projects
 from pipelines.runtime.tracking.connection import (
     connect,

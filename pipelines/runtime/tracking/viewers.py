@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from pipelines.report.viewers.preferences import METHOD, Study
 from pipelines.runtime import tracking
-from pipelines.support import digests
+from pipelines.support.disk import digests
 
 VIEWERS = "vsr/viewers"
 

@@ -12,12 +12,15 @@ from pathlib import Path
 from pipelines import params
 from pipelines.params import Params, Schedule
 from pipelines.params.cells import possible_stores
-from pipelines.runtime.dvc import cache_copies, cells_file, lockfile, plan, repro
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.runtime.hooks import cells_file
+from pipelines.runtime.scheduler import plan, repro
+from pipelines.runtime.storage import cache_copies
 from pipelines.runtime.trial import ledger, sample
 from pipelines.runtime.trial.ledger import Work
-from pipelines.support.downloads import check_room, format_size
+from pipelines.support.disk.downloads import check_room, format_size
 from pipelines.workspace import costs
 
 

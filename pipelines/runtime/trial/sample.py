@@ -14,10 +14,10 @@ from pipelines.clips.ingest import lengths
 from pipelines.clips.storage.layout import MANIFEST, write_manifest
 from pipelines.clips.store import Store
 from pipelines.params import Params
-from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.hooks import experiments
 from pipelines.runtime.trial import ledger
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 
 CLIPS = 2
 """The clips of each split, and of each kind of motion that protocols tell apart; a longer one is added."""
@@ -82,7 +82,7 @@ def factor(root: Path, corpus: str, split: str | None = None) -> float:
 
 
 def _choose_clips(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -> set[str]:
-    from pipelines.runtime.dvc.data_checks import motions
+    from pipelines.runtime.scheduler.data_checks import motions
     from pipelines.training.batches.clip_sets import evenly_spaced
 
     listed = {} if any(row.motion for row in rows.values()) else motions(root, loaded, corpus)

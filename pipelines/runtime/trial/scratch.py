@@ -19,8 +19,8 @@ from pipelines.clips.corpora import selection
 from pipelines.datasets import locations
 from pipelines.params import Params, inheritance, yaml_files
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import cells_file, experiments, sources
-from pipelines.runtime.dvc.repro import repro
+from pipelines.runtime.hooks import cells_file, experiments, sources
+from pipelines.runtime.scheduler.repro import repro
 from pipelines.runtime.trial import forecast, sample
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError

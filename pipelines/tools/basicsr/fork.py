@@ -18,7 +18,7 @@ from functools import cache
 from pathlib import Path
 from typing import Literal
 
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError, unknown
 from pipelines.tools.basicsr.account import Section
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.tools.basicsr.account import Section
 from pipelines.tools.basicsr.datasets import Dataset
 from pipelines.tools.basicsr.fork import Definition, Fork

@@ -12,7 +12,7 @@ from matplotlib.figure import Figure
 
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.spectra import luma
-from pipelines.support.atomic import temporary_path
+from pipelines.support.disk.atomic import temporary_path
 from pipelines.tools.diagnosis import noise
 from pipelines.tools.diagnosis.diagnose import Diagnosis
 from pipelines.tools.diagnosis.words import rows

@@ -23,7 +23,7 @@ from torch import Tensor
 from models import Network
 from models.backbones.online import OnlineNetwork
 from models.native import private_torch
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 from pipelines.tools.exporting import engines
 from pipelines.tools.exporting.calls import Call, Size, call, random_clip, rendered_clip

@@ -12,7 +12,7 @@ from models import Network
 from models.backbones.adapter import Adapter
 from models.checkpoints import separate
 from models.common import foreign
-from pipelines.support import atomic
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 
 SUFFIXES = (".pth", ".safetensors")

@@ -32,7 +32,8 @@ from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import Speed
 from pipelines.runtime.workers import SizedTask
-from pipelines.support import checkout, files, settings
+from pipelines.support import checkout, settings
+from pipelines.support.disk import files
 from pipelines.tools.footage.guidance import Clip
 from pipelines.tools.footage.model import Model, choose_speed
 from pipelines.tools.footage.options import Options

@@ -11,8 +11,8 @@ from pipelines import params
 from pipelines.clips import media
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, rng
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 from pipelines.tools.footage.folders import each_clip
 from pipelines.tools.footage.inputs import check_apart, check_name, reading
 from pipelines.video.images import write_png

@@ -25,7 +25,7 @@ from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.pieces import Pieces
 from pipelines.tools.footage.progress import PassProgress  # noqa: F401  released under this module's name
 from pipelines.tools.footage.restorer import Restorer
-from pipelines.training.pace import steps_in  # noqa: F401  likewise
+from pipelines.training.costs.pace import steps_in  # noqa: F401  likewise
 from pipelines.weights.default import FAST, FASTEST
 
 log = logging.getLogger(__name__)

@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from pipelines.clips.media import Footage
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 
 log = logging.getLogger(__name__)
 

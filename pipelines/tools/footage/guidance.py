@@ -21,7 +21,7 @@ from models.common.weights import Published, trained_scales
 from pipelines.clips.corpora.clips import Frames
 from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
-from pipelines.support.digests import sha256
+from pipelines.support.disk.digests import sha256
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

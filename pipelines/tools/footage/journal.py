@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypedDict
 
 from pipelines.clips.media import Footage, Target, Writing, check_destination
-from pipelines.support.atomic import write
+from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
 
 MARK = ".unfinished"

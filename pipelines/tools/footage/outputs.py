@@ -12,7 +12,7 @@ from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
 from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
-from pipelines.support.progress import Progress
+from pipelines.support.console.progress import Progress
 from pipelines.tools.footage.estimate import frame_pixels
 from pipelines.tools.footage.journal import Comparison
 from pipelines.tools.footage.progress import PassProgress

@@ -13,8 +13,8 @@ from pipelines.evaluation import protocols
 from pipelines.restoring.restore import TILE_OVERLAP, carries_state
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.tiles import Size
-from pipelines.support.cpu import free_memory
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import free_memory
 from pipelines.tools.footage.guidance import Clip
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.options import Options

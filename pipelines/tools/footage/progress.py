@@ -8,7 +8,7 @@ from threading import Event, Lock, Thread
 
 import numpy as np
 
-from pipelines.support.progress import Progress
+from pipelines.support.console.progress import Progress
 
 TICK_SECONDS = 0.5
 

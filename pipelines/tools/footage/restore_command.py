@@ -17,8 +17,8 @@ from pathlib import Path
 from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
 from pipelines.clips.media.destination import lost_metadata
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 from pipelines.tools.footage.cluster import ClusterRestorer, Workers
 from pipelines.tools.footage.estimate import announce, forecast
 from pipelines.tools.footage.folders import each_clip

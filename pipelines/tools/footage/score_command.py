@@ -14,8 +14,8 @@ from pipelines.clips.corpora.clips import listed
 from pipelines.evaluation import pairing, protocols
 from pipelines.evaluation.footage import score_alone, score_pair
 from pipelines.evaluation.score import ClipScore, available
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError, unknown
-from pipelines.support.progress import Progress
 from pipelines.tools.footage.inputs import reading
 
 

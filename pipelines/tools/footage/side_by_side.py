@@ -19,9 +19,9 @@ from pipelines.clips import media
 from pipelines.clips.media import Footage
 from pipelines.report.render.player import Preview, Track
 from pipelines.restoring.scenes import Cuts
-from pipelines.support.digests import sha256
+from pipelines.support.console.progress import Progress, format_clock
+from pipelines.support.disk.digests import sha256
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress, format_clock
 from pipelines.tools.footage import edits, journal
 from pipelines.tools.footage.guidance import InMemory
 from pipelines.tools.footage.model import Model

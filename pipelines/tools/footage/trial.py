@@ -16,8 +16,8 @@ from pipelines.clips.media import Footage
 from pipelines.degradations import recipes
 from pipelines.metrics import luma, psnr
 from pipelines.restoring.restore import restore
+from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 from pipelines.tools.diagnosis.diagnose import Diagnosis
 from pipelines.tools.diagnosis.picture import save
 from pipelines.tools.diagnosis.recipe import steps

@@ -13,9 +13,9 @@ from PIL import Image
 
 from pipelines.clips import media
 from pipelines.params import Split
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.console.progress import Progress
+from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
-from pipelines.support.progress import Progress
 from pipelines.training.batches.clip_sets import evenly_spaced
 from pipelines.video.images import to_uint8
 

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
-from pipelines.support import logs
+from pipelines.support.console import logs
+from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
-from pipelines.support.exits import translate_errors
 
 Result = TypeVar("Result")
 

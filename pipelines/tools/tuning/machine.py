@@ -6,8 +6,8 @@ import os
 
 from pipelines.restoring import devices
 from pipelines.support import settings
-from pipelines.support.cpu import all_threads
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import all_threads
 
 
 def cores() -> int:

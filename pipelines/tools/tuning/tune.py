@@ -18,8 +18,9 @@ from pipelines import params, results
 from pipelines.report.analysis import footage
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
-from pipelines.runtime.dvc.repro import repro
-from pipelines.support import atomic, checkout, settings
+from pipelines.runtime.scheduler.repro import repro
+from pipelines.support import checkout, settings
+from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.tools.diagnosis.diagnose import diagnose

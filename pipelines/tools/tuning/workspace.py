@@ -15,14 +15,14 @@ from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR, SCRATCH
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout, settings
-from pipelines.support.digests import sha256
+from pipelines.support.disk.digests import sha256
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis import recipe
 from pipelines.tools.diagnosis.candidates import PROFILE
 from pipelines.tools.diagnosis.diagnose import Diagnosis
 from pipelines.tools.tuning import excerpts, isolated, machine
 from pipelines.tools.tuning.candidates import Candidate
-from pipelines.training.pace import steps_in
+from pipelines.training.costs.pace import steps_in
 from pipelines.workspace import creation, templates, yaml_editor
 
 NAME = "mine"

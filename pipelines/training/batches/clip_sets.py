@@ -9,8 +9,8 @@ from typing import TypeVar
 
 from pipelines.clips import fit
 from pipelines.clips.store import Clip, Store
+from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
-from pipelines.support.notes import Note, listed
 
 T = TypeVar("T")
 

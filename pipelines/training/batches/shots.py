@@ -10,7 +10,7 @@ from pathlib import Path
 from pipelines.clips.store import Store
 from pipelines.diagnosis.cuts import cuts, thinned
 from pipelines.params import Footage, Pairs, Params, Training
-from pipelines.support.notes import Note, listed
+from pipelines.support.console.notes import Note, listed
 from pipelines.training.batches.clip_sets import Cuts
 
 

@@ -2,7 +2,10 @@
 
 Read `optimisers.py` first: it runs the built-in optimisers for a `Learner`.
 
-- `own_optimiser.py` and `own_schedule.py` run a user's optimiser and scheduler.
+- `groups.py` sorts the parameters into groups with their own learning rates, and `schedules.py`
+  changes those rates from step to step.
+- `own_optimiser.py` and `own_schedule.py` run a user's optimiser and scheduler. `own_state.py`
+  saves their state.
 - `capabilities.py` finds out what a user's optimiser can do, by trying it on a few numbers.
 - `muon.py` is a built-in optimiser that PyTorch lacks for convolutions.
 - `sharding.py` saves and loads the state of an optimiser that several workers share.

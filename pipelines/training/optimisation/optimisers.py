@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 from pipelines.params import Learning, Optimiser, Schedule
 from pipelines.params.optimisation import OwnSchedule
-from pipelines.training import schedules
+from pipelines.training.optimisation import schedules
 from pipelines.training.optimisation.muon import Muon
 from pipelines.training.optimisation.own_schedule import Scheduler
 from pipelines.training.optimisation.sharding import gather_state

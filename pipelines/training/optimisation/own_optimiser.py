@@ -13,7 +13,7 @@ from pipelines.own_code import OwnCodeError, Piece
 from pipelines.own_code.loading import parameters_of
 from pipelines.params import Learning
 from pipelines.params.optimisation import OwnOptimiser
-from pipelines.support.notes import Note, show
+from pipelines.support.console.notes import Note, show
 from pipelines.training.optimisation import own_state, sharding
 from pipelines.training.optimisation.capabilities import Capabilities, saved_state, take_step
 from pipelines.training.optimisation.optimisers import Group, Optimisation

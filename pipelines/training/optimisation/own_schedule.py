@@ -18,7 +18,7 @@ from pipelines.own_code import OwnCodeError, Piece
 from pipelines.own_code.loading import parameters_of
 from pipelines.params import Learning
 from pipelines.params.optimisation import OwnSchedule
-from pipelines.training.schedules import warmup_factor
+from pipelines.training.optimisation.schedules import warmup_factor
 
 _PROBED_STEPS = 3
 

@@ -12,10 +12,10 @@ from pipelines.params import Params, Training, splits
 from pipelines.params.optimisation import OwnDiscriminator
 from pipelines.params.references import NO_PRIOR
 from pipelines.restoring.devices import gpu_allowed
-from pipelines.support import notes
+from pipelines.support.console import notes
 from pipelines.support.errors import VSRError
-from pipelines.training import objective, trials
-from pipelines.training.preflight import rehearsal
+from pipelines.training.objectives import objective
+from pipelines.training.preflight import rehearsal, trials
 
 
 def check(loaded: Params, name: str) -> None:

@@ -21,10 +21,10 @@ from pipelines.priors import kinds
 from pipelines.restoring.devices import gpu_allowed
 from pipelines.restoring.runners import prepared
 from pipelines.restoring.speed import PLAIN
+from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
-from pipelines.support.notes import Note
 from pipelines.training.batches.microbatches import is_out_of_memory
-from pipelines.training.memory import Shapes
+from pipelines.training.costs.memory import Shapes
 from pipelines.training.restoration import Restoration
 
 Shape = tuple[int, int, int]

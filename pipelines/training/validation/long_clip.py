@@ -17,7 +17,7 @@ from models.common import foreign
 from models.common.registry import is_foreign
 from pipelines.clips.levels import to_frame
 from pipelines.priors import kinds
-from pipelines.support.notes import Note, show
+from pipelines.support.console.notes import Note, show
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.samplers import mirrored
 from pipelines.training.restoration import Restoration

@@ -21,11 +21,11 @@ from models.common.frozen import Frozen
 from models.diffusion.star.star_release import Part
 from models.diffusion.tiling import InTiles
 from pipelines import networks, params, weights
-from pipelines.support import digests
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.recompute import recompute
-from pipelines.training.warm_start import begin_with
+from pipelines.training.starts.warm_start import begin_with
 from pipelines.weights import pretrained
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion

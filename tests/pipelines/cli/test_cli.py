@@ -21,7 +21,7 @@ from typer import rich_utils
 
 from pipelines import params, video
 from pipelines.cli.restore import PANELS
-from pipelines.support.progress import Progress
+from pipelines.support.console.progress import Progress
 from tests.released.write import flags as commands
 from tests.support import choices
 from tests.support.front_door import VSR, Vsr, error, film, moving, pngs, put, resized, tree
@@ -285,7 +285,7 @@ def test_progress_of_frames_shows_the_time_that_is_left(
     """Lines appear while a pass of many frames is restored, and those of an earlier run do not
     count as fast ones.
     """
-    monkeypatch.setattr("pipelines.support.progress._INTERVAL", 0.05)
+    monkeypatch.setattr("pipelines.support.console.progress._INTERVAL", 0.05)
     with Progress("film.mp4", 1, 300) as progress:
         while "0/300" not in capsys.readouterr().err:
             time.sleep(0.01)

@@ -11,7 +11,7 @@ import torch
 from pipelines import networks, params
 from pipelines.own_code import Piece, observed
 from pipelines.runtime.dependencies import fingerprints, named_files
-from pipelines.support import checks
+from pipelines.support.disk import checks
 
 PARAMS = """
     version: 3

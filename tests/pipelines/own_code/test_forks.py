@@ -6,7 +6,7 @@ import pytest
 
 from pipelines.own_code import OwnCodeError, Piece
 from pipelines.params.own_code import OwnCode
-from pipelines.support import user_code
+from pipelines.support.importing import user_code
 
 CATALOGUE = """
     import importlib, pathlib

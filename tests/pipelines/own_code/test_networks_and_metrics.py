@@ -15,7 +15,7 @@ from pipelines.metrics import own
 from pipelines.own_code import OwnCodeError
 from pipelines.params import OwnMetric
 from pipelines.restoring.devices import gpu_allowed
-from pipelines.support import cuda
+from pipelines.support.machine import cuda
 
 STILL = torch.zeros(1, 4, 3, 8, 8)
 MOVING = torch.linspace(0, 1, 4).view(1, 4, 1, 1, 1).expand(1, 4, 3, 8, 8)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pipelines import params
+from pipelines.support.console.spelling import likely_meant
 from pipelines.support.errors import VSRError
-from pipelines.support.spelling import likely_meant
 from tests.support import choices
 
 KNOWN = [

@@ -16,7 +16,7 @@ from models.common.priors import MASK_CHANNELS
 from pipelines import params
 from pipelines.evaluation import protocols
 from pipelines.support.errors import VSRError
-from pipelines.training import groups
+from pipelines.training.optimisation import groups
 from tests.support import choices
 
 SHIPPED = params.ROOT / "params.yaml"

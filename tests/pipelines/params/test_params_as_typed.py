@@ -7,8 +7,8 @@ import pytest
 from pipelines import params
 from pipelines.params import yaml_files
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import readiness
-from pipelines.runtime.dvc.plan import Times
+from pipelines.runtime.scheduler import readiness
+from pipelines.runtime.scheduler.plan import Times
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, templates, yaml_editor
 

@@ -24,7 +24,7 @@ from pipelines.report.analysis.statistics import (
 )
 from pipelines.results import Cell
 from pipelines.support.errors import VSRError
-from pipelines.training.warm_start import Beginning
+from pipelines.training.starts.warm_start import Beginning
 from stages import train as stage
 from tests.support import choices
 

@@ -10,7 +10,7 @@ import pytest
 import models
 from pipelines.restoring.pass_progress import reported
 from pipelines.restoring.restore import restore
-from pipelines.support import progress
+from pipelines.support.console import progress
 
 
 @pytest.mark.parametrize(

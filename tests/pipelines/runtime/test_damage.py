@@ -15,7 +15,7 @@ from pipelines.runtime.ray.checkpoint_copies import copying
 from pipelines.runtime.ray.driver import Driver, _DriverFiles
 from pipelines.runtime.ray.file_cache import Cache
 from pipelines.runtime.ray.saved_results import SavedResults
-from pipelines.support import checks
+from pipelines.support.disk import checks
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network, state
 from tests.support import damage

@@ -262,7 +262,7 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     assert "stages/train" not in affected(code, "pipelines/metrics/fidelity.py")
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')
     for words in (
-        "pipelines/support/progress.py",
+        "pipelines/support/console/progress.py",
         "pipelines/monitoring/progress.py",
         "pipelines/support/errors.py",
     ):

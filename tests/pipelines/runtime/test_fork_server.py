@@ -308,7 +308,7 @@ def test_an_interruption_while_the_client_starts() -> None:
 def test_a_module_may_have_more_threads(probe: Path) -> None:
     """A measurement uses all cores, also in a forked process."""
     (probe / "threads.py").write_text(
-        "from pipelines.support.cpu import all_threads; import os, torch; first = torch.get_num_threads()\n"
+        "from pipelines.support.machine.cpu import all_threads; import os, torch; first = torch.get_num_threads()\n"
         "torch.set_num_threads(all_threads()); a = torch.rand(2000, 2000); a @ a\n"
         "print(first, torch.get_num_threads(), len(os.listdir('/proc/self/task')) >= all_threads())"
     )

@@ -9,7 +9,7 @@ import pytest
 
 SCRIPT = """
 import resource
-from pipelines.support.cpu import keep_freed_memory
+from pipelines.support.machine.cpu import keep_freed_memory
 keep_freed_memory()
 import torch
 torch.set_num_threads(1)
@@ -38,7 +38,7 @@ def test_freed_memory_is_used_again(monkeypatch: pytest.MonkeyPatch) -> None:
 
 PER_PIXEL = """
 import sys
-from pipelines.support.cpu import prepare_process
+from pipelines.support.machine.cpu import prepare_process
 prepare_process()
 import torch
 torch.set_num_threads(1)
@@ -64,7 +64,7 @@ def test_memory_per_pixel() -> None:
 BEYOND_MEMORY = """
 from collections import namedtuple
 import psutil
-from pipelines.support.cpu import limit_memory
+from pipelines.support.machine.cpu import limit_memory
 import numpy as np
 import models
 from pipelines.restoring.restore import restore

@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
+from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
-from pipelines.support.exits import translate_errors
 from tests.support.front_door import moving, put
 from tests.support.project import ROOT
 
@@ -150,7 +150,7 @@ def test_a_signal_whose_exception_is_dropped_interrupts_all_the_same(
 
 def test_ctrl_c_while_libraries_clean_up_at_exit() -> None:
     code = (
-        "import atexit, time; from pipelines.support.exits import translate_errors\n"
+        "import atexit, time; from pipelines.support.console.exits import translate_errors\n"
         "atexit.register(lambda: (print('cleaning up', flush=True), time.sleep(0.5)))\n"
         "with translate_errors(): pass"
     )

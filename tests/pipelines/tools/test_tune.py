@@ -27,7 +27,7 @@ from pipelines.tools.diagnosis.recipe import HIDDEN, blur_discount, over_interva
 from pipelines.tools.footage.side_by_side import open_sample
 from pipelines.tools.tuning import candidates, excerpts, isolated, machine, tune, workspace
 from pipelines.tools.tuning.ranking import Ranking
-from pipelines.training import pace
+from pipelines.training.costs import pace
 from pipelines.weights.default import DEFAULT
 from pipelines.workspace import yaml_editor
 from tests.support import forking

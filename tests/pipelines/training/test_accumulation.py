@@ -24,8 +24,8 @@ from pipelines.training import loop
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.microbatches import Feeder, divide, is_out_of_memory
 from pipelines.training.batches.samplers import Stored
-from pipelines.training.flow import FlowTask
 from pipelines.training.restoration import Restoration
+from pipelines.training.starts.flow import FlowTask
 from pipelines.training.state import State, load, save
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import HEIGHT, SPLITS, WIDTH, flow, losses, schedule, store, training

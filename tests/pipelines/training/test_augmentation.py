@@ -13,10 +13,11 @@ import torch
 from pipelines.params.augmentation import Augmentation
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
-from pipelines.training import loop, trials
+from pipelines.training import loop
 from pipelines.training.batches import samplers
 from pipelines.training.batches.augmentation import Augmentations
 from pipelines.training.batches.crops import PairCrops
+from pipelines.training.preflight import trials
 from pipelines.training.restoration import Restoration
 from pipelines.training.state import final_weights
 from tests.pipelines.training.test_training import Small

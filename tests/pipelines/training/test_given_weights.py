@@ -8,7 +8,7 @@ import torch
 from pipelines import networks
 from pipelines.params.methods import GivenWeights
 from pipelines.support.errors import VSRError
-from pipelines.training import given_weights
+from pipelines.training.starts import given_weights
 
 OPTIONS = {"channels": 4, "blocks": 1, "growth": 2}
 

@@ -8,8 +8,8 @@ import torch
 import models
 from pipelines.clips.store import Store
 from pipelines.support.errors import VSRError
-from pipelines.training.flow import flow_task
-from pipelines.training.initial import initialise_near_base
+from pipelines.training.starts.flow import flow_task
+from pipelines.training.starts.initial import initialise_near_base
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import schedule, training
 from tests.support.states import equal as same_state

@@ -18,11 +18,11 @@ from pipelines.params import NetworkLoss
 from pipelines.restoring.restore import restore
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from pipelines.training.autoencoder import autoencoding_task
 from pipelines.training.loop import fit
+from pipelines.training.starts.autoencoder import autoencoding_task
+from pipelines.training.starts.warm_start import begin_with
 from pipelines.training.state import final_weights
 from pipelines.training.tasks import restoration_task
-from pipelines.training.warm_start import begin_with
 from tests.support.moving import (
     FRAMES,
     MOTION,

@@ -18,7 +18,7 @@ from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.learners import Learner
-from pipelines.training.schedules import cosine
+from pipelines.training.optimisation.schedules import cosine
 from pipelines.training.state import State, final_weights, load
 from tests.support.moving import schedule
 from tests.support.networks.toys import TOYS, Gan, Toy, make, recipe, train, train_rank

@@ -14,7 +14,7 @@ from pipelines.monitoring import Metrics
 from pipelines.monitoring.progress import TrainingLog
 from pipelines.training import loop
 from pipelines.training.batches.crops import Batch
-from pipelines.training.flow import HIDDEN_WEIGHT, FlowTask
+from pipelines.training.starts.flow import HIDDEN_WEIGHT, FlowTask
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import training
 from tests.support.processes import run_ranks

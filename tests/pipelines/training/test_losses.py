@@ -17,8 +17,9 @@ from models.common import registry as networks
 from pipelines import params, weights
 from pipelines.clips.store import Store
 from pipelines.support.errors import VSRError
-from pipelines.training import loop, losses, objective
+from pipelines.training import loop
 from pipelines.training.batches.samplers import Stored
+from pipelines.training.objectives import losses, objective
 from pipelines.training.restoration import DISCRIMINATOR, Restoration
 from pipelines.training.state import State, load, save
 from pipelines.weights import registry

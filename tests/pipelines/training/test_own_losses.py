@@ -10,9 +10,11 @@ from torch import nn
 from torch.nn import functional as F
 
 from pipelines.support.errors import VSRError
-from pipelines.training import loop, objective, trials
-from pipelines.training.adversarial import Adversary
+from pipelines.training import loop
 from pipelines.training.batches.samplers import Stored
+from pipelines.training.objectives import objective
+from pipelines.training.objectives.adversarial import Adversary
+from pipelines.training.preflight import trials
 from pipelines.training.restoration import Restoration
 from pipelines.training.state import final_weights, load, save
 from tests.pipelines.training.test_training import Small

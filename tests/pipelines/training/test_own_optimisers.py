@@ -14,10 +14,11 @@ from pipelines import params
 from pipelines.own_code import OwnCodeError
 from pipelines.params import Profile
 from pipelines.params.rising_rates import rate_rose
-from pipelines.training import loop, trials
-from pipelines.training.groups import groups
+from pipelines.training import loop
 from pipelines.training.learners import Learner
-from pipelines.training.schedules import rate
+from pipelines.training.optimisation.groups import groups
+from pipelines.training.optimisation.schedules import rate
+from pipelines.training.preflight import trials
 from pipelines.training.state import final_weights, load, save
 from tests.support.moving import training
 from tests.support.processes import run_ranks

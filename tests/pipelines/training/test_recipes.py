@@ -22,16 +22,17 @@ from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.priors import flows
 from pipelines.support.errors import VSRError
-from pipelines.training import groups, loop, saved_network
+from pipelines.training import loop, saved_network
 from pipelines.training.batches.crops import PairCrops
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.experiment import profile_note
-from pipelines.training.losses import charbonnier
+from pipelines.training.objectives.losses import charbonnier
+from pipelines.training.optimisation import groups
 from pipelines.training.recompute import recompute
 from pipelines.training.restoration import Restoration
+from pipelines.training.starts.warm_start import begin_with
 from pipelines.training.state import State, final_weights, load, save
 from pipelines.training.tasks import restoration_task
-from pipelines.training.warm_start import begin_with
 from tests.support.moving import (
     HEIGHT,
     MOTION,

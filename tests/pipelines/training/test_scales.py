@@ -25,7 +25,7 @@ from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import Window
 from pipelines.training.batches.samplers import Degraded
-from pipelines.training.losses import charbonnier
+from pipelines.training.objectives.losses import charbonnier
 from pipelines.training.restoration import Restoration
 from pipelines.training.state import State, load, save
 from pipelines.training.tasks import restoration_task

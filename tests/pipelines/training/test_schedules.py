@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines.params import Period
-from pipelines.training.schedules import cosine, rate
+from pipelines.training.optimisation.schedules import cosine, rate
 from tests.support.moving import schedule
 
 

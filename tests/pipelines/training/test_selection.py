@@ -16,8 +16,8 @@ from pipelines.training import loop
 from pipelines.training.batches.samplers import Degraded, Stored
 from pipelines.training.learners import Learner
 from pipelines.training.optimisation.muon import Muon, orthogonalise
+from pipelines.training.optimisation.schedules import cosine, rate
 from pipelines.training.optimisation.selection import describe
-from pipelines.training.schedules import cosine, rate
 from pipelines.training.state import final_weights, load, save
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import picture, store, training

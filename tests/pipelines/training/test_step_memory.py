@@ -13,9 +13,9 @@ from torch.nn import functional as F
 from benchmarks import step_memory
 from models.common.frozen import Frozen
 from pipelines import networks, params
-from pipelines.training import memory
 from pipelines.training.allocations import Allocations
-from pipelines.training.memory import RESERVE, Memory, estimate
+from pipelines.training.costs import memory
+from pipelines.training.costs.memory import RESERVE, Memory, estimate
 from tests.support.front_door import Vsr, error
 from tests.support.moving import training
 from tests.support.networks.space_time import meta

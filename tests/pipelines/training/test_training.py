@@ -27,11 +27,11 @@ from pipelines.support.errors import VSRError
 from pipelines.training import loop, validation
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.samplers import Stored
-from pipelines.training.flow import FlowTask
 from pipelines.training.learners import Learner
-from pipelines.training.losses import charbonnier
+from pipelines.training.objectives.losses import charbonnier
+from pipelines.training.optimisation.schedules import cosine
 from pipelines.training.restoration import Restoration
-from pipelines.training.schedules import cosine
+from pipelines.training.starts.flow import FlowTask
 from pipelines.training.state import State, final_weights, load, save
 from tests.support.moving import MOTION, SPLITS, flow, losses, picture, schedule, store, training
 from tests.support.processes import run_ranks

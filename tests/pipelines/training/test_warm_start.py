@@ -19,8 +19,8 @@ from pipelines import params, weights
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
+from pipelines.training.starts.warm_start import begin_with
 from pipelines.training.tasks import initial_network, restoration_task
-from pipelines.training.warm_start import begin_with
 from stages import adopt
 from stages import start as starting
 from tests.support import choices

@@ -16,7 +16,7 @@ import pytest
 
 from pipelines import video
 from pipelines.clips.media import open_source
-from pipelines.support.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 from pipelines.video.frames import SWSCALE
 from tests.support.films import picture, remade, run, same_times, told

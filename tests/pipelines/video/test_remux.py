@@ -169,7 +169,7 @@ def test_signals_leave_finished_parts_alone(
     by Ctrl-C.
     """
     program = (
-        "import os, sys\nfrom pathlib import Path\nfrom pipelines.clips import video\nfrom pipelines.support.exits import translate_errors\n"
+        "import os, sys\nfrom pathlib import Path\nfrom pipelines.clips import video\nfrom pipelines.support.console.exits import translate_errors\n"
         "from pipelines.video import remux\n"
         "source, target, remux.PART = Path(sys.argv[1]), Path(sys.argv[2]), int(sys.argv[4])\n"
         "with translate_errors():\n info = video.probe(source)\n"

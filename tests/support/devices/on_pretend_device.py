@@ -25,12 +25,13 @@ from pipelines.metrics import perceptual
 from pipelines.priors import flows, kinds, masks
 from pipelines.restoring.restore import restore
 from pipelines.restoring.runners import with_offloading
-from pipelines.training import loop, losses
-from pipelines.training.autoencoder import autoencoding_task
+from pipelines.training import loop
 from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.batches.microbatches import Feeder
-from pipelines.training.flow import flow_task
+from pipelines.training.objectives import losses
 from pipelines.training.restoration import Restoration
+from pipelines.training.starts.autoencoder import autoencoding_task
+from pipelines.training.starts.flow import flow_task
 from pipelines.training.state import State, final_weights, packed
 from pipelines.training.tasks import restoration_task
 from tests.support.devices.pretend_apple import apple

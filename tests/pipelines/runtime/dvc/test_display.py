@@ -19,11 +19,11 @@ from hypothesis import strategies as st
 from rich.console import Console
 
 from pipelines.monitoring.progress import TrainingLog
-from pipelines.runtime.dvc import plan, repro
-from pipelines.runtime.dvc.display import LineDisplay, RunningStage, TableDisplay
-from pipelines.runtime.dvc.plan import Times, duration, format_duration, summary
-from pipelines.support import logs, status
-from pipelines.support.progress import Progress
+from pipelines.runtime.scheduler import plan, repro
+from pipelines.runtime.scheduler.display import LineDisplay, RunningStage, TableDisplay
+from pipelines.runtime.scheduler.plan import Times, duration, format_duration, summary
+from pipelines.support.console import logs, status
+from pipelines.support.console.progress import Progress
 
 TRAIN, RESTORE, SCORE = (
     "train@basicvsr_plusplus_metasr",
@@ -315,7 +315,7 @@ open("made", "w").write("made")
 RUN = """
 import sys
 from pathlib import Path
-from pipelines.runtime.dvc.repro import repro
+from pipelines.runtime.scheduler.repro import repro
 sys.exit(not repro(Path.cwd(), 2))
 """
 

@@ -16,7 +16,7 @@ from mlflow import MlflowClient
 
 from pipelines import params
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import experiments
+from pipelines.runtime.hooks import experiments
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
 from tests.support.front_door import film

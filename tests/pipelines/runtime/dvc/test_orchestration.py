@@ -22,14 +22,14 @@ import yaml
 from pipelines.params import Suite
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage, workspace_lock
-from pipelines.runtime.dvc import repro as module
-from pipelines.runtime.dvc.cleanup import clean
-from pipelines.runtime.dvc.display import display
-from pipelines.runtime.dvc.plan import Times
-from pipelines.runtime.dvc.repro import Graph, _reproduce, _run, _startable, repro
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.runtime.dvc.targets import stages_by_method
+from pipelines.runtime.scheduler import repro as module
+from pipelines.runtime.scheduler.display import display
+from pipelines.runtime.scheduler.plan import Times
+from pipelines.runtime.scheduler.repro import Graph, _reproduce, _run, _startable, repro
+from pipelines.runtime.scheduler.targets import stages_by_method
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
+from pipelines.runtime.storage.cleanup import clean
 from pipelines.support.errors import VSRError
 from tests.support import forking
 from tests.support.project import recall_analyses
@@ -97,7 +97,7 @@ print(*sys.argv[1:])
 """
 SLOW = """
 import pathlib, sys, time
-from pipelines.support.exits import translate_errors
+from pipelines.support.console.exits import translate_errors
 path = pathlib.Path(f"working-{sys.argv[1]}")
 with translate_errors():
     try:
@@ -282,7 +282,7 @@ def test_a_second_command_waits_and_says_for_whom(root: Path) -> None:
     command = [
         sys.executable,
         "-c",
-        "from pathlib import Path; from pipelines.runtime.dvc.repro import repro\nprint(repro(Path.cwd(), 1))",
+        "from pathlib import Path; from pipelines.runtime.scheduler.repro import repro\nprint(repro(Path.cwd(), 1))",
     ]
     with workspace_lock.hold(root, "vsr repro first"):
         assert repro(root, 1, dry=True)  # only reads
@@ -509,7 +509,7 @@ def test_a_stage_that_does_not_stop_is_killed(root: Path, monkeypatch: pytest.Mo
 
     popen = subprocess.Popen
     monkeypatch.setattr(subprocess, "Popen", start)
-    monkeypatch.setattr("pipelines.runtime.dvc.repro.STOP_SECONDS", 0.2)
+    monkeypatch.setattr("pipelines.runtime.scheduler.repro.STOP_SECONDS", 0.2)
     shown = display({"make": set()}, {"make"}, Times(root / "times.json"), 1)
     with pytest.raises(KeyboardInterrupt), shown as lines, open(os.devnull) as lock:
         reproduce = partial(_reproduce, root, os.environ, False, lock.fileno(), lines)
@@ -534,7 +534,7 @@ def test_an_interruption_ends_the_stages_that_run(
     command = [
         sys.executable,
         "-c",
-        "from pathlib import Path; from pipelines.support.exits import translate_errors; from pipelines.runtime.dvc.repro import repro\n"
+        "from pathlib import Path; from pipelines.support.console.exits import translate_errors; from pipelines.runtime.scheduler.repro import repro\n"
         "with translate_errors(): repro(Path.cwd(), 2)",
     ]
     if background:
@@ -564,7 +564,7 @@ def test_the_next_command_waits_for_the_stages_of_a_killed_one(
     command = [
         sys.executable,
         "-c",
-        "from pathlib import Path; from pipelines.runtime.dvc.repro import repro; repro(Path.cwd(), 2)",
+        "from pathlib import Path; from pipelines.runtime.scheduler.repro import repro; repro(Path.cwd(), 2)",
     ]
     with subprocess.Popen(
         command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True

@@ -12,9 +12,9 @@ import yaml
 from dvc.repo import Repo
 from moto.server import DomainDispatcherApplication as Server
 
-from pipelines.runtime.dvc import cache, remote
-from pipelines.runtime.dvc.uploads import upload as upload_finished
-from pipelines.runtime.dvc.uploads import uploading
+from pipelines.runtime.storage import cache, remote
+from pipelines.runtime.storage.uploads import upload as upload_finished
+from pipelines.runtime.storage.uploads import uploading
 from pipelines.support.errors import VSRError
 from tests.support import damage
 from tests.support.s3_faults import s3_faults

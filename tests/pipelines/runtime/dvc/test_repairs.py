@@ -8,8 +8,8 @@ import pytest
 from dvc.config import Config, ConfigError
 from dvc.repo import Repo
 
-from pipelines.runtime.dvc import integrity, remote_config
 from pipelines.runtime.shortcuts import dvc_verify
+from pipelines.runtime.storage import integrity, remote_config
 from tests.support import damage
 
 FRAMES = b"frames" * 2000

@@ -8,7 +8,8 @@ import pytest
 import yaml
 from dvc.repo import Repo
 
-from pipelines.runtime.dvc import dvc_lock, lineage, unrecorded
+from pipelines.runtime.dvc import dvc_lock, lineage
+from pipelines.runtime.storage import unrecorded
 
 GRAPH = {
     "stages": {

@@ -108,7 +108,7 @@ def test_a_function_runs_on_a_gpu_of_the_cluster_or_else_here(gpus: str, says: s
 WAITING = """
 import sys, time
 import psutil, ray
-from pipelines.support.exits import translate_errors
+from pipelines.support.console.exits import translate_errors
 from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray.cluster import connect
 with translate_errors(), connect():

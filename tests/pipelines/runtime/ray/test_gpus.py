@@ -23,12 +23,12 @@ import models
 from pipelines import metrics, params
 from pipelines.restoring import devices
 from pipelines.runtime import doctor, placement
-from pipelines.runtime.dvc import repro
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, sizing, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
+from pipelines.runtime.scheduler import repro
 from pipelines.runtime.shortcuts.local_ray import local_ray
-from pipelines.support import cuda
 from pipelines.support.errors import VSRError
+from pipelines.support.machine import cuda
 from pipelines.training import saved_network
 from pipelines.workspace import costs, creation
 from stages.evaluation.score_clips import runs_network

@@ -23,7 +23,7 @@ from pipelines.degradations import recipes
 from pipelines.monitoring import Images, Metrics
 from pipelines.runtime.ray import driver, file_cache, store_builder, trainer
 from pipelines.runtime.ray.cluster import connect
-from pipelines.support import files
+from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 from pipelines.training.loop import fit
 from pipelines.training.state import final_weights, load

@@ -19,7 +19,7 @@ from pipelines.clips.storage import writer as writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.runtime.ray import pool, shard_assembly, sizing, store_builder
 from pipelines.runtime.ray.saved_results import SavedResults
-from pipelines.support import progress
+from pipelines.support.console import progress
 from pipelines.support.errors import VSRError
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("cluster")]

@@ -17,8 +17,8 @@ import ray
 import torch
 from torch import Tensor
 
-from pipelines.runtime.dvc.repro import _environment
 from pipelines.runtime.ray import checkpoint_copies, trainer
+from pipelines.runtime.scheduler.repro import _environment
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import Batch

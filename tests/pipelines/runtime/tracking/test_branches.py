@@ -10,7 +10,7 @@ from mlflow import MlflowClient
 from pipelines import params
 from pipelines.runtime import branches, tracking
 from pipelines.runtime.branches import Branch
-from pipelines.runtime.dvc import report_state
+from pipelines.runtime.hooks import report_state
 from pipelines.runtime.tracking import membership, models
 from pipelines.runtime.tracking.aliases import SuiteAlias
 

@@ -6,7 +6,7 @@ import pytest
 
 from pipelines import params
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import report_state
+from pipelines.runtime.hooks import report_state
 from pipelines.runtime.tracking import projects, runs
 from pipelines.runtime.tracking.connection import connect
 

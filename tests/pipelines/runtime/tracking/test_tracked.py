@@ -22,7 +22,7 @@ from pipelines.results import Cell, Cost, Result, Scores, Timing, load
 from pipelines.runtime import tracking
 from pipelines.runtime.branches import Branch
 from pipelines.runtime.tracking import stage_runs, tracked
-from pipelines.support.digests import sha256
+from pipelines.support.disk.digests import sha256
 from pipelines.training import saved_network
 from pipelines.video.images import read_picture
 from tests.support import fabricated

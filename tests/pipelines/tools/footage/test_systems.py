@@ -20,7 +20,7 @@ from pipelines.restoring.scenes import Cuts
 from pipelines.tools.footage import guidance
 from pipelines.tools.footage.cluster import ClusterRestorer
 from pipelines.tools.footage.restorer import Restorer
-from pipelines.training.losses import texture
+from pipelines.training.objectives.losses import texture
 from pipelines.video.process import find_binary
 from pipelines.workspace import studies
 from tests.pipelines.tools.footage.test_cluster import InProcess

@@ -1,0 +1,102 @@
+"""Prepares a workspace when a `dvc` command starts in it, before DVC has read any file."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import re
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from pipelines import params
+from pipelines.runtime import shortcuts
+from pipelines.runtime.dvc import dvc_lock
+from pipelines.runtime.hooks import cells_file, report_state, sources
+from pipelines.runtime.shortcuts import dvc_verify
+from pipelines.runtime.storage import remote_config
+from pipelines.support import settings
+from pipelines.support.errors import VSRError
+
+_FORCE = re.compile(r"--force(-downstream)?|--no-run-cache|-[ipPRsqv]*f[ipPRsqv]*")
+"""The options of `dvc repro` that ask for work to be done again."""
+_CHANGE_OUTPUTS = {"repro", "exp", "experiments", "commit", "checkout", "pull"}
+"""The commands of DVC that delete or record the outputs of stages."""
+
+
+def prepare(root: Path, words: Sequence[str]) -> None:
+    """Refresh cells.json for the command line `words`, and the checksums of footage if it would
+    skip the stage `source`.
+
+    Errors are left to the stages `code` and `source`, which meet them again, so that commands such
+    as `dvc checkout` still work with an invalid params.yaml.
+    """
+    remote_config.remove_stray_verify(root)
+    if not cells_file.is_used(root):
+        return
+    given = set(words)
+    runs = bool(given & {"repro", "run"})
+    if runs and any(map(_FORCE.fullmatch, words)):
+        os.environ[settings.FORCED.name] = "1"
+    with suppress(VSRError, OSError):
+        if runs and "--dry" not in given:
+            report_state.refresh(root)
+        loaded = params.load(root / "params.yaml")
+        cells_file.refresh(root, loaded, words if runs else ())
+        ingests = any(word.rpartition(":")[2].startswith(("ingest", "given")) for word in words)
+        skips = ingests and given & {"-s", "-sf", "-fs", "--single-item", "--downstream"}
+        if skips or given & {"status", "commit", "--dry"}:
+            sources.record(root, loaded, loaded.corpora)
+        if given & {"metrics", "plots"}:  # they show the files of the last report
+            from pipelines.runtime.reuse import freshness
+
+            freshness.current_results(root, loaded)
+
+
+def guard_results(root: Path, words: Sequence[str]) -> None:
+    """Keep the command line `words` from losing finished work, and clear up after an earlier one.
+
+    See `unrecorded.py`. Errors are left to DVC, which meets them again.
+    """
+    if not _CHANGE_OUTPUTS.intersection(words) or {"-h", "--help", "--dry"}.intersection(words):
+        return
+    if "repro" in words:
+        with suppress(VSRError):  # the stages report a wrong setting
+            if shortcuts.enabled("dvc"):
+                from pipelines.runtime.shortcuts import dvc_command
+
+                dvc_command.write_atomically()
+    _settle(root)
+    atexit.register(_settle, root, began=time.time())
+
+
+def _settle(root: Path, began: float | None = None) -> None:
+    """At the end of a command, pass the Unix time at which it `began`."""
+    from dvc.exceptions import DvcException
+
+    from pipelines.runtime.storage import unrecorded
+
+    with suppress(DvcException, VSRError, OSError):
+        dvc_lock.repair(root)
+        unrecorded.settle(root)
+        if began is not None:
+            unrecorded.announce(root, began)
+
+
+def guard_transfers(root: Path, words: Sequence[str]) -> None:
+    """Keep the command line `words` from downloading or uploading a damaged file.
+
+    Errors of the stages and of the remote are left to DVC, which meets them again.
+    """
+    if not {"pull", "fetch", "--pull", "push"}.intersection(words) or {"-h", "--help"} & {*words}:
+        return
+    from pipelines.runtime.storage import remote
+
+    if "push" not in words:
+        global_remotes = remote_config.require_verification(root)
+        if global_remotes and shortcuts.is_known("dvc"):
+            dvc_verify.install(global_remotes)
+    elif not {"exp", "experiments"}.intersection(words):
+        with suppress(VSRError):
+            remote.check_push(root, words[words.index("push") + 1 :])

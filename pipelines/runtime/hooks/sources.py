@@ -1,0 +1,125 @@
+"""Stands between DVC and local footage: stages depend on a small file with its checksum.
+
+DVC would walk a folder several times for each stage that names it. The file also stands for the
+footage on machines that lack it, such as a cluster's head.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import yaml
+
+from pipelines.datasets import locations
+from pipelines.params import Embedded, Params
+from pipelines.runtime.hooks import experiments
+from pipelines.runtime.hooks.folder_hash import file_hashes, folder_hash
+from pipelines.support.disk import atomic, digests
+
+STAGE = "source"
+
+
+def checksum_file(corpus: str) -> Path:
+    """The path of a corpus's checksum in the workspace."""
+    return Path("data", "sources", f"{corpus}.json")
+
+
+def content(checksum: str) -> bytes:
+    """The bytes of a `checksum_file`."""
+    return f"{json.dumps({'md5': checksum})}\n".encode()
+
+
+def local(root: Path, loaded: Params) -> dict[str, str]:
+    """The `source` of each corpus that has a checksum file, by its name.
+
+    The others stay dependencies of DVC: embedded corpora, buckets, and folders that DVC provides.
+    """
+    return {
+        name: corpus.source
+        for name, corpus in loaded.corpora.items()
+        if not isinstance(corpus, Embedded)
+        and "://" not in corpus.source
+        and not _comes_from_dvc(root, Path(os.path.normpath(root / corpus.source)))
+    }
+
+
+def record(root: Path, loaded: Params, corpora: Iterable[str]) -> None:
+    """Update the checksum files of those of the `corpora` whose footage is on this machine.
+
+    Raises:
+        VSRError: a file cannot be read.
+    """
+    locations.link_all(root, loaded)
+    for name, checksum in checksums(root, loaded, corpora).items():
+        write(root, name, content(checksum))
+
+
+def checksums(root: Path, loaded: Params, corpora: Iterable[str]) -> dict[str, str]:
+    """The checksum of each of the `corpora` whose footage is on this machine. Raises like `record`."""
+    folders = local(root, loaded)
+    by_folder: dict[Path, str] = {}  # corpora may share a folder
+    found = {}
+    for name in corpora:
+        if name not in folders or not (folder := (root / folders[name]).resolve()).is_dir():
+            continue
+        if folder not in by_folder:
+            by_folder[folder] = folder_hash(folder, _memory(root, folder), f"{STAGE} {name}")
+        found[name] = by_folder[folder]
+        if getattr(loaded.corpora[name], "listed_in", None):  # the list may lie outside the folder
+            from pipelines.clips.corpora import selection  # it imports OpenCV
+
+            listing = selection.list_file(loaded.corpora[name], experiments.original(root))
+            if listing and listing.is_file():
+                found[name] = digests.md5(found[name].encode() + listing.read_bytes())
+    return found
+
+
+def file_checksums(root: Path, folder: Path) -> dict[str, str]:
+    """The MD5 of each file of a folder of footage, by its relative path. Raises like `record`."""
+    folder = folder.resolve()
+    return file_hashes(folder, _memory(root, folder), f"{STAGE} {folder.name}")
+
+
+def _memory(root: Path, folder: Path) -> Path:
+    """The file that remembers the checksums of a folder's files."""
+    return experiments.original(root) / ".vsr" / "sources" / digests.of_text(ascii(folder))
+
+
+def write(root: Path, corpus: str, data: bytes) -> None:
+    """Write a corpus's checksum file, unless it has these bytes already."""
+    path = root / checksum_file(corpus)
+    if not path.is_file() or path.read_bytes() != data:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        atomic.write(path, data)
+
+
+def _comes_from_dvc(root: Path, folder: Path) -> bool:
+    """Whether a folder overlaps an output of `dvc add` or of a stage, which must come first."""
+    if not folder.is_relative_to(root):
+        return False
+    places = [path for path in (folder, *folder.parents) if path.is_relative_to(root)]
+    return (
+        any(os.path.isfile(f"{path}.dvc") for path in places)
+        or any(folder.glob("?*.dvc"))
+        or any(
+            f"{folder}/".startswith(out) or out.startswith(f"{folder}/")
+            for place in places
+            for out in _outputs(place)
+        )
+    )
+
+
+def _outputs(folder: Path) -> Iterator[str]:
+    """Yield the outputs of a folder's dvc.yaml, each ending in `/` or before its first variable."""
+    try:
+        stages = yaml.load((folder / "dvc.yaml").read_bytes(), yaml.CSafeLoader)["stages"]
+        for stage in (each.get("do", each) for each in stages.values()):
+            for out in stage.get("outs", ()):
+                path = out if isinstance(out, str) else next(iter(out))
+                whole = os.path.normpath(folder / stage.get("wdir", "") / path)
+                yield f"{whole}/".partition("${")[0]
+    except (OSError, yaml.YAMLError, KeyError, TypeError, AttributeError):
+        return  # there is no such file, or DVC will say what is wrong with it

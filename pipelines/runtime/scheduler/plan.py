@@ -1,0 +1,157 @@
+"""Summarises the stages that `vsr repro` will run, and estimates their time from earlier runs."""
+
+from __future__ import annotations
+
+import json
+import statistics
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from graphlib import TopologicalSorter
+from pathlib import Path
+from types import MappingProxyType
+
+from pipelines.runtime.dvc.stage_name import StageName
+from pipelines.support.disk.atomic import write
+
+Graph = Mapping[str, set[str]]
+"""The stages that each stage depends on."""
+
+MEASURE = "measure"
+"""Prefix of the stages that must run alone on the machine."""
+
+
+def kind(stage: str) -> str:
+    """The kind of a stage, e.g. `restore` for `restore_baseline@bicubic-parallax-bi_x4`."""
+    return StageName(stage).kind
+
+
+def keys(stage: str) -> list[str]:
+    """The parts of a stage's name after `@`, e.g. method, corpus and degradation; [""] if none."""
+    return StageName(stage).keys
+
+
+class Times:
+    """The seconds that each stage took when it last ran, stored in the JSON file `path`.
+
+    They are used only for estimates, so a missing or unreadable file counts as empty. `work` gives
+    the current amount of work of some stages, in any unit; their estimates are scaled in proportion
+    to it. The stages in `reused` count as taking no time.
+    """
+
+    def __init__(self, path: Path, work: Mapping[str, float] = MappingProxyType({})) -> None:
+        self._path, self._work = path, work
+        self.reused: set[str] = set()
+        self._seconds = _numbers(path)
+        self._past_work = _numbers(path.with_suffix(".work.json"))
+        self._overhead = _numbers(path.with_suffix(".overhead.json"))
+
+    def record(self, stage: str, seconds: float, working: float | None = None) -> None:
+        """Store how long a stage took. If `working` is given, only those seconds grow with its work."""
+        self._seconds[stage] = round(seconds, 1)
+        self._path.parent.mkdir(exist_ok=True)
+        write(self._path, f"{json.dumps(self._seconds, indent=0, sort_keys=True)}\n".encode())
+        if stage in self._work:
+            self._past_work[stage] = self._work[stage]
+            write(self._path.with_suffix(".work.json"), json.dumps(self._past_work).encode())
+            self._overhead[stage] = max(0.0, seconds - (working or seconds))
+            write(self._path.with_suffix(".overhead.json"), json.dumps(self._overhead).encode())
+
+    def expected(self, stages: Iterable[str]) -> dict[str, float]:
+        """Estimate each stage's seconds from its last run, else from the median of its kind.
+
+        Stages of a kind that has never run are left out.
+        """
+        kinds: dict[str, list[str]] = {}
+        for stage in self._seconds:
+            kinds.setdefault(kind(stage), []).append(stage)
+        medians = {
+            name: statistics.median(self._seconds[stage] for stage in earlier)
+            for name, earlier in kinds.items()
+        }
+
+        def estimate(stage: str) -> float:
+            if stage in self.reused:
+                return 0.0
+            if stage in self._seconds:
+                return self._scaled_seconds(stage, stage)
+            if stage in self._work:
+                return statistics.median(
+                    self._scaled_seconds(earlier, stage) for earlier in kinds[kind(stage)]
+                )
+            return medians[kind(stage)]
+
+        return {stage: estimate(stage) for stage in stages if kind(stage) in kinds}
+
+    def _scaled_seconds(self, earlier: str, stage: str) -> float:
+        """The recorded seconds of `earlier`, scaled to the work of `stage` if that is known."""
+        known = stage in self._work and self._past_work.get(earlier)
+        overhead = min(self._overhead.get(earlier, 0.0), self._seconds[earlier])
+        return overhead + (self._seconds[earlier] - overhead) * (
+            self._work[stage] / self._past_work[earlier] if known else 1
+        )
+
+
+def _numbers(path: Path) -> dict[str, float]:
+    try:
+        return {str(stage): float(value) for stage, value in json.loads(path.read_text()).items()}
+    except (OSError, ValueError, TypeError, AttributeError):
+        return {}
+
+
+def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
+    """Estimate the seconds needed to run stages of the given durations, `jobs` at a time.
+
+    This is their total time divided by `jobs`, with the `MEASURE` stages counted one after another,
+    but at least the time of the longest chain of dependencies (Graham, "Bounds on Multiprocessing
+    Timing Anomalies", SIAM J. Appl. Math. 17, 1969).
+    """
+    alone = sum(each for stage, each in seconds.items() if stage.startswith(MEASURE))
+    chain: dict[str, float] = {}
+    for stage in TopologicalSorter(graph).static_order():
+        chain[stage] = seconds.get(stage, 0.0) + max(
+            (chain[need] for need in graph[stage]), default=0.0
+        )
+    return max(alone + (sum(seconds.values()) - alone) / jobs, max(chain.values(), default=0.0))
+
+
+def format_duration(seconds: float) -> str:
+    """A rounded duration such as `40 s`, `25 min` or `1 h 10 min`."""
+    if seconds < 60:
+        return f"{seconds:.0f} s"
+    minutes = round(seconds / 60)
+    return (
+        f"{minutes} min"
+        if minutes < 60
+        else f"{minutes // 60} h" + (f" {minutes % 60} min" if minutes % 60 else "")
+    )
+
+
+def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
+    """The lines printed before the `todo` stages run: counts by kind, methods and total time."""
+    counts = Counter(map(kind, sorted(todo)))
+    order = [kind(stage) for stage in TopologicalSorter(graph).static_order()]
+    kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
+    lines = [f"{len(todo)} stage{'s' if len(todo) > 1 else ''} to run: {', '.join(kinds)}."]
+    trained = _methods(todo - times.reused, ("train",))
+    tested = [
+        name
+        for name in _methods(todo, ("adopt", "restore", "score", MEASURE))
+        if name not in trained
+    ]
+    lines += [f"Methods to train and test: {', '.join(trained)}."] if trained else []
+    lines += [f"Methods to test: {', '.join(tested)}."] if tested else []
+    return [*lines, f"Estimated time: {_estimate(graph, todo, times, jobs)}."]
+
+
+def _methods(todo: set[str], kinds: tuple[str, ...]) -> list[str]:
+    """The sorted names of the methods that have a stage of one of these kinds in `todo`."""
+    return sorted({keys(stage)[0] for stage in todo if kind(stage) in kinds})
+
+
+def _estimate(graph: Graph, todo: set[str], times: Times, jobs: int) -> str:
+    seconds = times.expected(todo)
+    if not seconds:
+        return "unknown, as no such stage has run here yet"
+    missing = len(todo) - len(seconds)
+    estimate = f"{'more than ' if missing else ''}{format_duration(duration(graph, seconds, jobs))}"
+    return estimate + (f" (not counting {missing} without an earlier run)" if missing else "")

@@ -1,0 +1,211 @@
+"""Checks up front that stages have their networks and weights, as earlier stages may take days.
+
+`python -m pipelines.runtime.scheduler.readiness STAGE …` runs the check in a separate process, because it
+imports torch.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterable, Mapping
+from functools import partial
+
+from pipelines import params, weights
+from pipelines.degradations.draw import all_steps
+from pipelines.own_code import trials
+from pipelines.params import Params
+from pipelines.params.cells import select
+from pipelines.params.methods import PIPELINE
+from pipelines.params.own_code import entries_in
+from pipelines.runtime.scheduler.plan import keys, kind
+from pipelines.runtime.storage import integrity
+from pipelines.support.console import logs
+from pipelines.support.console.exits import translate_errors
+from pipelines.support.errors import VSRError
+
+KINDS = ("masks", "flows", "start", "adopt", "train", "score", "degrade", "prior")
+"""The kinds of stages that have something to check."""
+
+MISSING = "--missing"
+"""As the first argument: print the result of `missing` as JSON."""
+
+
+def all_stages(loaded: Params) -> list[str]:
+    """Stage names that cover everything `check` verifies, with one score stage per test corpus."""
+    maps: tuple[Iterable[str], ...] = (
+        loaded.masks,
+        loaded.flows,
+        loaded.starts,
+        loaded.baselines,
+        loaded.experiments,
+    )
+    scores = [
+        loaded.stage("score", method, corpus)
+        for corpus in loaded.tests.corpora
+        for method in list(loaded.tested)[:1]
+    ]
+    degrades = [
+        f"degrade@{corpus}-{name}"
+        for corpus in list(loaded.corpora)[:1]
+        for name in loaded.degradations
+    ]
+    others = [
+        f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries
+    ]
+    own_priors = [stage for stage in select(loaded).stores if kind(stage) == "prior"]
+    return others + scores + degrades + own_priors
+
+
+def check(loaded: Params, stages: Iterable[str]) -> None:
+    """Check that the given stages can create their networks, and find their weights and encoders.
+
+    Missing weights are downloaded, except those of metrics.
+
+    Raises:
+        VSRError: some stages cannot run; the message has one sentence per cause.
+    """
+    _raise(_faults(loaded, stages))
+
+
+def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
+    """Like `check`, but return the stages whose published weights are unavailable, with the reason.
+
+    Any other problem still raises `VSRError`.
+    """
+    stages = [stage for stage in stages if kind(stage) in KINDS]
+    faults = _faults(loaded, stages)
+    lacking = {
+        entry: error for entry, error in faults.items() if isinstance(error, weights.Missing)
+    }
+    _raise({entry: error for entry, error in faults.items() if entry not in lacking})
+    return {
+        stage: f"{entry[1]} {lacking[entry].brief}"
+        for stage in stages
+        if (entry := _entry(loaded, stage)) in lacking
+    }
+
+
+def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRError]:
+    """Check the stages, and return the errors keyed by (section, entry name) of params.yaml."""
+    faults = {}
+    for entry in dict.fromkeys(_entry(loaded, stage) for stage in stages if kind(stage) in KINDS):
+        try:
+            _try_own_code(loaded, *entry)
+            _check_entry(loaded, *entry)
+        except VSRError as error:
+            faults[entry] = error
+    return faults
+
+
+def _raise(faults: Mapping[tuple[str, str], VSRError]) -> None:
+    messages = [
+        str(error) if group == "experiments" else f"params.yaml: {group}.{name}: {error}"
+        for (group, name), error in faults.items()
+    ]
+    if messages:
+        raise VSRError("\nerror: ".join(messages))
+
+
+def _entry(loaded: Params, stage: str) -> tuple[str, str]:
+    """The (section, entry name) in params.yaml that defines a stage's network or weights."""
+    group, (name, *pair) = kind(stage), keys(stage)
+    if group in ("masks", "flows"):
+        return "priors", {"masks": loaded.masks, "flows": loaded.flows}[group][name].prior
+    if group == "prior":
+        return "priors", name
+    if group == "score":
+        return "tests.corpora", pair[0]
+    if group == "degrade":
+        return "degradations", pair[0]
+    return {"start": "starts", "adopt": "baselines", "train": "experiments"}[group], name
+
+
+def _try_own_code(loaded: Params, group: str, name: str) -> None:
+    """Try the user's code in an entry of params.yaml, where the stages will run it."""
+    owner: object = None
+    if group == "degradations":
+        owner = loaded.recipes.get(name)
+    elif group == "priors":
+        owner = loaded.priors[name]
+    elif group == "starts":
+        owner = loaded.starts[name]
+    elif group == "experiments":
+        experiment = loaded.experiments[name]
+        owner = loaded.methods[experiment.method][experiment.profile]
+    if any(entries_in(owner)):
+        from pipelines.runtime import placement
+
+        placement.on_worker(partial(trials.try_all, owner))
+
+
+def _check_own_prior(loaded: Params, name: str) -> None:
+    from pipelines.priors import own
+    from pipelines.runtime.ray.gpus import device_here
+
+    own.check(loaded, name, device_here())
+
+
+def _check_entry(loaded: Params, group: str, name: str) -> None:
+    if group == "degradations":
+        for step in all_steps(loaded.recipes.get(name, [])):
+            step.check()
+        return
+    # Imported here, because they import torch.
+    from pipelines import networks
+    from pipelines.evaluation import score
+    from pipelines.runtime import placement
+    from pipelines.training import preflight
+    from pipelines.training.starts import given_weights
+    from pipelines.weights import pretrained
+
+    if group == "priors":
+        weights.provenance(loaded.priors[name])
+        if name in loaded.own_priors:
+            placement.on_worker(partial(_check_own_prior, loaded, name), reserve=True)
+    elif group == "experiments":
+        experiment = loaded.experiments[name]
+        profile = loaded.methods[experiment.method][experiment.profile]
+        if placement.is_foreign(experiment.method) or any(entries_in(profile)):
+            placement.on_worker(partial(preflight.check, loaded, name), reserve=True)
+        else:
+            preflight.check(loaded, name)
+    elif group == "tests.corpora":
+        split = loaded.tests.corpora[name].split
+        splits = params.splits(loaded.corpora[name])
+        if split not in splits:
+            raise VSRError(
+                f"the corpus has no clips in the split {split!r}: "
+                f"set `split` to {' or '.join(sorted(splits))}."
+            )
+        test = loaded.tests.corpora[name]
+        left_out = score.unavailable(test.optional or ())
+        measured, _ = score.available([each for each in test.metrics if each not in left_out], None)
+        for metric in sorted(loaded.metrics.keys() & measured):
+            placement.on_worker(partial(trials.try_all, loaded.metrics[metric]), reserve=True)
+    else:
+        entry = loaded.starts[name] if group == "starts" else loaded.baselines[name]
+        method = entry.network if isinstance(entry, params.Start) else entry.method
+        if placement.is_foreign(method):
+            placement.on_worker(partial(networks.check_importable, method))
+        else:
+            networks.check_importable(method)
+        if isinstance(entry, params.Start) and entry.network == PIPELINE:
+            networks.create(PIPELINE, **entry.options)
+            pretrained.of_start(entry)
+        elif entry.weights:
+            path = weights.checkpoint(entry.weights, entry.sha256)
+            if isinstance(entry, params.Baseline) and weights.is_path(entry.weights):
+                profile = loaded.methods[entry.method][entry.profile]
+                placement.on_worker(
+                    lambda: given_weights.load(entry, path, method, profile.arguments).name
+                )
+
+
+if __name__ == "__main__":
+    logs.configure()
+    with translate_errors(), integrity.session(params.ROOT):
+        if sys.argv[1:2] == [MISSING]:
+            print(json.dumps(missing(params.load(), sys.argv[2:])))
+        else:
+            check(params.load(), sys.argv[1:])

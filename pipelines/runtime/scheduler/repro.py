@@ -1,0 +1,521 @@
+"""Runs the stages of `dvc repro` in parallel on one Ray cluster.
+
+Each outdated stage runs as `dvc repro --single-item`. If one fails, only the stages that depend on
+it are skipped. The resulting dvc.lock is the same as after a plain `dvc repro`.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from graphlib import TopologicalSorter
+from pathlib import Path
+from queue import Empty, SimpleQueue
+from typing import NamedTuple
+
+from pipelines import params
+from pipelines.datasets import locations
+from pipelines.external import inputs
+from pipelines.params import Suite
+from pipelines.runtime import shortcuts
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import dvc_lock, workspace_lock
+from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.hooks import cells_file, report_state, sources
+from pipelines.runtime.resources import OWN_CLUSTER
+from pipelines.runtime.scheduler import data_checks, readiness
+from pipelines.runtime.scheduler.display import CACHED, LineDisplay, display
+from pipelines.runtime.scheduler.plan import MEASURE, Graph, Times, keys, kind, summary
+from pipelines.runtime.scheduler.targets import downstream, stages_by_method, upstream
+from pipelines.runtime.shortcuts.fork_server import (
+    STAGE_MODULES,
+    TRAINING_MODULES,
+    forked_python,
+    forked_workers,
+    preload,
+)
+from pipelines.runtime.storage import remote, remote_config, unrecorded, uploads
+from pipelines.support import checkout, settings
+from pipelines.support.errors import VSRError
+from pipelines.support.patching import with_items
+from pipelines.workspace import costs
+
+DVC = "pipelines.runtime.shortcuts.dvc_command"
+"""The module that is run instead of `dvc` when shortcuts are enabled."""
+
+CHECK = "check"
+"""The stage that checks up front whether the other stages can run."""
+
+TRAIN = "train@"
+"""Prefix of the stages that train an experiment."""
+
+REPORT = "report"
+"""The stage that reports all results."""
+
+TIMES = Path(".vsr/times.json")
+"""File with the duration of each stage's last run."""
+REFRESH_SECONDS = 1.0
+"""Interval at which the display is refreshed."""
+STOP_SECONDS = 60.0
+"""Time that an interrupted stage gets to clean up before it is killed."""
+
+_DVC_CHATTER = (
+    "Running stage",
+    "> python",
+    "Generating lock",
+    "Updating lock",
+    "To track",
+    "\tgit add",
+    "To enable",
+    "\tdvc",
+    "Use `dvc",
+)
+_running: set[subprocess.Popen[str]] = set()
+"""Processes of the running stages."""
+_interrupted = threading.Event()
+"""Set after an interruption, so that stages which are just starting are stopped too."""
+
+
+def repro(
+    root: Path,
+    jobs: int | None,
+    targets: Iterable[str] = (),
+    suites: Sequence[Suite] = (),
+    *,
+    dry: bool = False,
+    pull: bool = False,
+    push: bool = False,
+    skip_missing: bool = False,
+) -> bool:
+    """Print the outdated stages and their estimated time, then run them.
+
+    Holds the workspace lock unless `dry` is set.
+
+    Args:
+        root: the workspace.
+        jobs: how many stages may run at a time; None for as many as the GPUs have room for.
+        targets: stages or methods to reproduce with all their dependencies; empty for the whole
+            pipeline. A method stands for the stages
+            that create it and test it on the pairs of its `suites`; the report follows last.
+        suites: the report's tables. A method that is in none of them is tested on every pair.
+        dry: print the plan and run nothing.
+        pull: download results that the DVC remote already has.
+        push: upload the results that the targets need and that it lacks: those of earlier runs at
+            once, and the others when their stage ends.
+        skip_missing: leave out the stages whose footage or weights are unavailable, and their
+            dependents.
+
+    Returns:
+        Whether all stages succeeded; failed and skipped ones are printed.
+
+    Raises:
+        VSRError: the pipeline cannot be read or has no such target, or a source file is not valid
+            Python.
+    """
+    targets = list(targets)
+    remote_config.remove_stray_verify(root)
+    with ExitStack() as stack:
+        lock = -1
+        if not dry:
+            lock = stack.enter_context(workspace_lock.hold(root, " ".join(["vsr repro", *targets])))
+            # The fork server starts up while DVC reads the stages.
+            if os.environ.get("RAY_ADDRESS") and not forked_python():
+                stack.enter_context(with_items(os.environ, {settings.SEND_CODE.name: "1"}))
+            stack.enter_context(forked_workers())
+            preload(STAGE_MODULES)
+            unrecorded.settle(root)
+        loaded = _refresh(root, targets)
+        if not dry:
+            report_state.refresh(root, pulled_too=loaded is not None)
+        graph, todo, finished, reported, has_remote, missing = _select_stages(
+            root, loaded, targets, suites, pull, skip_missing, dry
+        )
+        # Otherwise it is unknown which stages will run, and so need their weights.
+        known = not pull or remote.usable()
+        if skip_missing and known:
+            missing |= {} if dry else _missing_weights(root, todo - downstream(graph, set(missing)))
+            for reason in dict.fromkeys(missing.values()):
+                print(f"missing: {reason}.")
+            reported |= bool(missing) and REPORT in todo
+            todo -= downstream(graph, set(missing)) | ({CHECK} if missing else set())
+        if not todo and not reported:
+            if push and not dry:
+                uploads.upload(root, finished)
+            print("Everything is up to date.")
+            return True
+        everything = todo | ({REPORT} if reported else set())
+        times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
+        reasons: list[str] = []
+        if loaded:
+            from pipelines.runtime.reuse import training_plan
+
+            trainings = training_plan.make(root, loaded, todo)
+            reasons, times.reused = trainings.lines, trainings.reused
+            # Side by side, both of two identical experiments would train.
+            waiting = {twin: graph[twin] | {first} for twin, first in trainings.twins.items()}
+            graph = {**graph, **waiting}
+        print(*summary(graph, everything, times, jobs or 1), *reasons, sep="\n", flush=True)
+        if dry:
+            return True
+        from pipelines.runtime.ray.cluster import preflight
+
+        preflight()
+        if loaded and known:
+            data_checks.check(root, loaded, todo)
+        if known and not skip_missing and not _are_ready(root, todo):
+            return False
+        if not known:
+            remote_config.require_verification(root)
+        if not pull and has_remote:
+            print(
+                "A DVC remote is configured: "
+                "`vsr repro --pull` downloads the results that it already has."
+            )
+        upload = stack.enter_context(uploads.uploading(root, finished)) if push else None
+        if settings.IN_PROCESS.get():
+            jobs = jobs or 1
+        elif not os.environ.get("RAY_ADDRESS"):
+            stack.enter_context(_cluster(todo))
+        jobs = jobs or _room(loaded, todo)
+        environment = _environment(jobs) | {
+            settings.REFRESHED.name: str(root),
+            settings.STATUS.name: "1",
+        }
+
+        def reproduce(stage: str) -> int:
+            # A stage before it may have run again, and given the bytes that the remote knows.
+            try:
+                if pull and known and remote.pull(root, graph, [stage]):
+                    shown.line(stage, f"Stage '{stage}'{CACHED}")
+                    if upload:  # the outputs may have come from the local cache
+                        upload(stage, ran=False)
+                    return 0
+            except VSRError as error:
+                shown.line(stage, f"error: {error}")
+                return 1
+            status = _reproduce(root, environment, not known, lock, shown, stage)
+            unrecorded.settle(root, stage)
+            if upload and not status:
+                upload(stage)
+            return status
+
+        began = time.time()
+        with dvc_lock.announcing_others(root), display(graph, everything, times, jobs) as shown:
+            failed, skipped = _run(graph, todo, jobs, reproduce, shown)
+            if reported:
+                report_state.invalidate(root)  # the other methods' results may be outdated now
+                failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
+        for stage in sorted(skipped):
+            print(f"skipped, as it depends on a failed stage: {stage}")
+        # Last, and with the reason: other stages' lines have scrolled the error away.
+        for stage in sorted(failed):
+            print(f"failed: {stage}\n  {shown.failures[stage]}", flush=True)
+        if failed:
+            unrecorded.announce(root, began)
+    return not failed
+
+
+def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:
+    """Update the generated files that DVC reads, and link this machine's data sets.
+
+    Returns params.yaml, or None for another DVC pipeline, which has no recipes.
+    """
+    fingerprints.write(root)
+    if not (root / params.FILES["methods"]).is_file():
+        return None
+    loaded = params.load(root / "params.yaml")
+    cells_file.refresh(root, loaded, targets)
+    locations.link_all(root, loaded)
+    for name in loaded.externals:
+        inputs.record(loaded, name, root)
+    return loaded
+
+
+def _record_sources(root: Path, loaded: params.Params, stages: Iterable[str]) -> None:
+    """Write the outputs of the `source` stages among `stages`, so that DVC sees what has changed."""
+    corpora = sorted(keys(stage)[0] for stage in stages if kind(stage) == sources.STAGE)
+    sources.record(root, loaded, corpora)
+    for name in corpora:
+        if not (root / loaded.corpora[name].source).is_dir():
+            remote.recall_source(root, name, loaded.corpora[name].source)
+
+
+def _room(loaded: params.Params | None, todo: Collection[str]) -> int:
+    """The number of stages that the cluster has room for at a time."""
+    from pipelines.runtime.ray import cluster, sizing
+
+    schedules = costs.schedules(loaded) if loaded else {}
+    with cluster.ensure_connection():
+        jobs = sizing.stages_that_fit(
+            each.batch for name, each in schedules.items() if name in todo
+        )
+    if jobs > 1:
+        print(f"The GPUs have room for {jobs} stages at a time; --jobs sets another number.")
+    return jobs
+
+
+def _missing_weights(root: Path, stages: Iterable[str]) -> dict[str, str]:
+    """Run the readiness check, and return the stages with unavailable weights, with the reason.
+
+    Raises:
+        VSRError: the check found any other problem.
+    """
+    command = _readiness(root, stages, readiness.MISSING)
+    if not command:
+        return {}
+    process = subprocess.run(
+        command, cwd=root, env=_environment(1), stdout=subprocess.PIPE, text=True
+    )
+    if process.returncode:
+        raise VSRError("nothing was run: correct the errors above.")
+    return dict(json.loads(process.stdout.splitlines()[-1]))
+
+
+def _are_ready(root: Path, stages: Iterable[str]) -> bool:
+    """Return whether the stages have their networks and weights; problems are printed."""
+    command = _readiness(root, stages)
+    return not command or not subprocess.run(command, cwd=root, env=_environment(1)).returncode
+
+
+def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
+    """Build the `readiness` command line for these stages; empty if none has anything to check."""
+    checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
+    return (
+        [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
+    )
+
+
+@contextmanager
+def _cluster(stages: Iterable[str]) -> Iterator[None]:
+    """Run one local Ray cluster, which all stages share, for the duration of the block."""
+    from pipelines.runtime.ray.cluster import connect
+
+    if any(stage.startswith(("start@", TRAIN, MEASURE)) for stage in stages):
+        preload(TRAINING_MODULES)
+    with connect():
+        yield
+
+
+class _Selection(NamedTuple):
+    """The stages that a `vsr repro` call has to run.
+
+    Args:
+        graph: the dependencies of every stage.
+        todo: the stages to run.
+        finished: the other stages that the targets need, which are up to date.
+        reported: whether the report runs after `todo`.
+        has_remote: whether a DVC remote is configured.
+        missing: the reason for each stage whose footage is missing.
+    """
+
+    graph: Graph
+    todo: set[str]
+    finished: set[str]
+    reported: bool
+    has_remote: bool
+    missing: dict[str, str]
+
+
+def _select_stages(
+    root: Path,
+    loaded: params.Params | None,
+    targets: Iterable[str],
+    suites: Sequence[Suite],
+    pull: bool,
+    skip_missing: bool,
+    dry: bool,
+) -> _Selection:
+    """Find the outdated stages that the targets need, and with `pull` download those it can.
+
+    DVC's objects, which use a lot of memory, are released before returning.
+    """
+    with closing(StageGraph(root)) as stages:
+        graph = stages.needs
+        methods = stages_by_method(graph, suites)
+        wanted = upstream(graph, methods, targets) if targets else set(graph)
+        if loaded:
+            _record_sources(root, loaded, wanted)
+        changed = stages.changed(wanted | ({REPORT} & graph.keys()))
+        # The fingerprints are already refreshed, so a stage that a code edit affects shows as
+        # changed itself. The other dependents of the stage `code` need not run.
+        todo = wanted & (changed | downstream(graph, changed - {fingerprints.STAGE}))
+        # The report depends on all results, so no method depends on it.
+        has_method = any(target in methods for target in targets)
+        reported = has_method and bool(todo or REPORT in changed) and REPORT not in todo
+        if has_method and not reported:
+            wanted |= {REPORT} & graph.keys()
+        if not pull:
+            missing = _missing_footage(stages, todo, skip_missing)
+            return _Selection(graph, todo, wanted - todo, reported, stages.has_remote, missing)
+    # Results from the remote need neither footage nor weights. `readiness` checks the others.
+    todo -= {CHECK}
+    missing = {}
+    if not dry and remote.usable():
+        todo -= remote.pull(root, graph, todo, first=True)
+        with closing(StageGraph(root)) as stages:
+            missing = _missing_footage(stages, todo, skip_missing)
+    return _Selection(graph, todo, wanted - todo, reported, True, missing)
+
+
+def _missing_footage(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:
+    """The reason for each stage whose footage is missing; without `skip`, that is a `VSRError`."""
+    if not skip:
+        stages.check_inputs(todo)
+    return stages.missing_inputs(todo) if skip else {}
+
+
+def _run(
+    graph: Graph, todo: set[str], jobs: int, reproduce: Callable[[str], int], shown: LineDisplay
+) -> tuple[set[str], set[str]]:
+    """Run the `todo` stages in dependency order, `jobs` at a time; return (failed, skipped).
+
+    `reproduce` runs one stage and returns its exit status. A stage is skipped if one of its
+    dependencies failed.
+    """
+    waiting, unfinished = set(todo), set(todo)
+    running: dict[str, threading.Thread] = {}
+    failed: set[str] = set()
+    order = [stage for stage in _order(graph) if stage in todo]
+    # Unlike a future, this queue has no lock that an interruption could leave held.
+    ended: SimpleQueue[tuple[str, int | Exception]] = SimpleQueue()
+
+    def work(stage: str) -> None:
+        try:
+            ended.put((stage, reproduce(stage)))
+        except Exception as error:
+            ended.put((stage, error))
+
+    with _forwarded_interrupt(running.values()):
+        while True:
+            ready = [stage for stage in order if stage in waiting and not graph[stage] & unfinished]
+            for stage in _startable(ready, list(running), jobs):
+                waiting.discard(stage)
+                shown.start(stage)
+                running[stage] = threading.Thread(target=work, args=(stage,), daemon=True)
+                running[stage].start()
+            if not running:
+                return failed, waiting
+            with suppress(Empty):
+                stage, status = ended.get(timeout=REFRESH_SECONDS)
+                del running[stage]
+                if isinstance(status, Exception):
+                    raise status
+                if status:
+                    failed.add(stage)
+                else:
+                    unfinished.discard(stage)
+                shown.end(stage, succeeded=stage not in failed)
+            shown.tick()
+
+
+def _startable(ready: Sequence[str], running: Sequence[str], jobs: int) -> list[str]:
+    """The ready stages that can start beside the running ones. Measurements run alone."""
+    others = [stage for stage in ready if not stage.startswith(MEASURE)]
+    if running and running[0].startswith(MEASURE):
+        return []
+    return others[: jobs - len(running)] if others or running else list(ready[:1])
+
+
+def _order(graph: Graph) -> list[str]:
+    """Sort all stages by priority: `check`, then the one with the longest chain of dependents."""
+    chain = dict.fromkeys(graph, 1)
+    for stage in reversed([*TopologicalSorter(graph).static_order()]):
+        for need in graph[stage]:
+            chain[need] = max(chain[need], 1 + chain[stage])
+    return sorted(graph, key=lambda stage: (stage != CHECK, -chain[stage], stage))
+
+
+@contextmanager
+def _forwarded_interrupt(threads: Collection[threading.Thread]) -> Iterator[None]:
+    """If the block is interrupted, interrupt the running stages and wait for their `threads`.
+
+    Stages that remain after `STOP_SECONDS`, or after a second interruption, are killed.
+    """
+    _interrupted.clear()
+    try:
+        yield
+    except BaseException:
+        _interrupted.set()
+        try:
+            for process in list(_running):
+                _signal(process, signal.SIGINT)
+            deadline = time.monotonic() + STOP_SECONDS
+            while time.monotonic() < deadline and any(thread.is_alive() for thread in threads):
+                time.sleep(0.02)
+        finally:
+            for process in list(_running):
+                _signal(process, signal.SIGKILL)
+        raise
+
+
+def _signal(process: subprocess.Popen[str], number: int) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, number)
+
+
+def _reproduce(
+    root: Path,
+    environment: Mapping[str, str],
+    pull: bool,
+    lock: int,
+    shown: LineDisplay,
+    stage: str,
+) -> int:
+    """Run one stage and return its exit status."""
+    # By default, DVC gives up if another command holds its lock on the repository.
+    dvc = DVC if shortcuts.enabled("dvc") else "dvc"
+    command = [
+        *checkout.python(root).split(),
+        dvc,
+        "--wait-for-lock",
+        "repro",
+        "--single-item",
+        *(["--pull"] if pull else []),
+        stage,
+    ]
+    process = subprocess.Popen(
+        command,
+        cwd=root,
+        env=dict(environment),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        start_new_session=True,  # so that only this process interrupts it, with all of its children
+        pass_fds=[lock],  # if this process is killed, the next command waits for its stages
+    )
+    _running.add(process)
+    if _interrupted.is_set():  # while the process started
+        _signal(process, signal.SIGINT)
+    assert process.stdout
+    for line in process.stdout:
+        if line.strip() and not line.startswith(_DVC_CHATTER):
+            shown.line(stage, line.rstrip())
+    status = process.wait()
+    _running.discard(process)
+    return status
+
+
+def _environment(jobs: int) -> dict[str, str]:
+    """Build the environment variables for the stages' processes.
+
+    They put this interpreter first on PATH (through the fork server if there is one), and pass the
+    address of the running Ray cluster and the number of parallel stages that share the cores.
+    """
+    import ray
+
+    environment = {**os.environ, "VSR_PARALLEL_STAGES": str(jobs)}
+    pythons = [python.parent for python in (forked_python(), Path(sys.executable)) if python]
+    environment["PATH"] = os.pathsep.join([*map(str, pythons), environment.get("PATH", "")])
+    if ray.is_initialized():
+        environment["RAY_ADDRESS"] = environment[OWN_CLUSTER] = (
+            ray.get_runtime_context().gcs_address
+        )
+    return environment

@@ -1,0 +1,11 @@
+"""Keeps the outputs of stages safe in DVC's cache and in its remote.
+
+Read `cache.py` first: it finds an output's files in the cache by their hashes, and checks them.
+
+- `unrecorded.py` keeps the outputs of a stage that has ended, until DVC has recorded them.
+- `uploads.py` sends outputs to the remote, and `remote.py` downloads them. `remote_config.py` makes
+  plain `dvc pull` check its downloads too.
+- `integrity.py` finds damaged outputs, and replaces them from the cache or the remote.
+- `cleanup.py` removes work folders that no run can resume. `cache_copies.py` says how many copies of
+  each output the disk holds, for estimates of the space that a study needs.
+"""

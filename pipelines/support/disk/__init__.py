@@ -1,0 +1,8 @@
+"""Writes, checks and downloads files.
+
+Read `atomic.py` first: every output goes through it, so that none is ever half-written.
+
+- `digests.py` hashes files. `checks.py` makes sure that a stage checks each stored file only once.
+- `downloads.py` fetches files over HTTP, and resumes an interrupted download.
+- `files.py` lets a worker on another node read the files of the machine that started the stage.
+"""

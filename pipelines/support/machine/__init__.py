@@ -1,0 +1,6 @@
+"""The processor, the GPU and the operating system that a process runs on.
+
+Read `numerics.py` first: it has the few settings that can change a result's numbers. The settings of
+threads and memory in `cpu.py` only change the speed. `cuda.py` says whether PyTorch can use the GPU,
+and `system.py` whether the pipeline runs on this operating system.
+"""

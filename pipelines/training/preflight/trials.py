@@ -1,0 +1,172 @@
+"""Tries a user's optimiser, schedule, losses and augmentations, before any long work.
+
+The stage `check` calls `try_optimiser` and `try_schedule` through the `trial` of their schemas. The
+other kinds need the shapes of the network's samples, so `preflight.check` calls `try_on_samples`.
+"""
+
+from __future__ import annotations
+
+import math
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models import Network
+from pipelines.own_code import OwnCodeError
+from pipelines.params import Learning, Profile, Schedule, Start, Training
+from pipelines.params.optimisation import OwnDiscriminator, OwnLoss, OwnOptimiser, OwnSchedule
+from pipelines.params.own_code import OwnCode
+from pipelines.support.console.notes import Note, show
+from pipelines.training.batches import warping
+from pipelines.training.batches.augmentation import OwnAugmentation
+from pipelines.training.batches.crops import Batch
+from pipelines.training.costs.memory import META, Shapes
+from pipelines.training.objectives.adversarial import OwnDiscriminatorNetwork
+from pipelines.training.objectives.own_loss import OwnLossFunction
+from pipelines.training.optimisation.optimisers import Group, Optimisation
+from pipelines.training.optimisation.own_optimiser import OwnOptimisation
+
+_AUGMENTED_SAMPLES = 8
+"""Enough to see an augmentation act that does so with probability 1/2."""
+_SAME, _DIFFERENT = 0.02, 0.05
+"""Mean absolute differences of images in [0, 1]."""
+
+
+def try_optimiser(entry: OwnOptimiser, owner: Profile | Start) -> None:
+    """Train a few numbers with an optimiser, and save and resume it.
+
+    Raises:
+        OwnCodeError: it fails, needs a closure, or has a state that a checkpoint cannot hold.
+    """
+    learning, groups = _settings_around(entry, owner)
+    optimisation = OwnOptimisation(learning, groups)
+    if not optimisation.capabilities.resumes_exactly():
+        warning = (
+            f"{optimisation.piece} keeps a state outside its `state_dict`, so a resumed training "
+            "will differ from an uninterrupted one"
+        )
+        show([Note(warning, "warning")])
+
+
+def try_schedule(entry: OwnSchedule, owner: Profile | Start) -> None:
+    """Take a schedule through all steps of its training, since many fail only after their end.
+
+    Raises:
+        OwnCodeError: it fails, or needs a metric.
+    """
+    assert owner.training is not None
+    learning, groups = _settings_around(entry, owner)
+    is_own = isinstance(learning.optimiser, OwnOptimiser)
+    optimisation = (OwnOptimisation if is_own else Optimisation)(learning, groups)
+    optimisation.begin(owner.training, sharded=False)
+    optimisation.set_rates(0)
+    optimisation.set_rates(owner.training.iterations - 1)
+
+
+def try_on_samples(network: Network, training: Training, device: str = "cpu") -> None:
+    """Run a recipe's own augmentations, losses and discriminator on a sample of the right shape.
+
+    Args:
+        network: only its attributes are read, so it may be on the meta device.
+        device: where the losses run.
+
+    Raises:
+        OwnCodeError: a piece of code fails, or returns something wrong.
+    """
+    losses = [loss for loss in training.losses if isinstance(loss, OwnLoss)]
+    discriminator = training.adversarial.discriminator if training.adversarial else None
+    if not (training.augment or losses or isinstance(discriminator, OwnDiscriminator)):
+        return
+    sample = _sample(network, training)
+    for entry in training.augment or ():
+        _try_augmentation(OwnAugmentation(entry), sample, bool(network.priors))
+    for loss in losses:
+        _try_loss(loss, sample["hr"].to(device))
+    if isinstance(discriminator, OwnDiscriminator):
+        OwnDiscriminatorNetwork(discriminator, 0).to(device)(sample["hr"][[0, -1]].to(device))
+
+
+def _settings_around(entry: OwnCode, owner: Profile | Start) -> tuple[Learning, list[Group]]:
+    """Return the settings that contain an entry, and stand-ins for their groups of parameters."""
+    recipe: Schedule | None = owner.training
+    assert recipe is not None
+    learning: Learning = recipe
+    factors = recipe.group_factors if isinstance(recipe, Training) else [1.0]
+    if entry is not recipe.optimiser and entry is not recipe.schedule:
+        assert isinstance(recipe, Training) and recipe.adversarial
+        learning = recipe.adversarial.discriminator
+        factors = [1.0]
+    return learning, [Group([nn.Parameter(torch.ones(8, 8, 3, 3))], factor) for factor in factors]
+
+
+def _sample(network: Network, training: Training) -> Batch:
+    """Return smooth random frames and priors (T, C, H, W), in the shapes of a training sample."""
+    shapes = Shapes(network, training.model_copy(update={"meta": None, "mirror": False}))
+    generator = torch.Generator().manual_seed(0)
+    sample = {}
+    for name, empty in shapes.batch(0, [0], META).items():
+        _, frames, channels, height, width = empty.shape
+        coarse = torch.rand(frames, channels, 6, 6, generator=generator)
+        sample[name] = F.interpolate(coarse, (height, width), mode="bilinear")
+    return sample
+
+
+def _try_augmentation(augmentation: OwnAugmentation, sample: Batch, has_priors: bool) -> None:
+    """Augment a sample several times, and check that `changes` keeps its parts aligned."""
+    entry = augmentation.entry
+    if entry.when == "before":
+        augmentation.transform(sample["hr"], [0])
+    else:
+        augmentation.apply(sample, [0])
+    frames = sample["hr"][:1]
+    unchanged = {"lr", "hr", *(["priors"] if has_priors else [])} - entry.parts
+    for seed in range(1, _AUGMENTED_SAMPLES):
+        if entry.takes_pair:
+            augmentation.apply(sample, [seed])
+            continue
+        if entry.takes == "clip":
+            frames = sample["hr"]
+        result = augmentation.transform(frames, [seed])
+        moved = augmentation.transform(warping.coordinates(len(frames), *frames.shape[-2:]), [seed])
+        covered = moved[:, 2:] > 0.999
+        only_moves = _distance(warping.move(frames, moved), result, covered) < _SAME
+        if has_priors and "priors" in entry.parts and not only_moves:
+            raise OwnCodeError(
+                f"{augmentation.piece} does more than move pixels, which priors cannot follow: "
+                "remove `priors` from `changes`, or divide it into two augmentations."
+            )
+        if unchanged and only_moves and _distance(frames, result, covered) > _DIFFERENT:
+            raise OwnCodeError(
+                f"{augmentation.piece} moves pixels, so the sample would be misaligned: add "
+                f"{' and '.join(f'`{part}`' for part in sorted(unchanged))} to `changes`."
+            )
+
+
+def _distance(one: Tensor, other: Tensor, where: Tensor) -> float:
+    """The mean absolute difference of images within a mask, or everywhere if that is empty."""
+    difference = (one - other).abs().mean(1, keepdim=True)
+    return (difference[where] if where.any() else difference).mean().item()
+
+
+def _try_loss(entry: OwnLoss, hr: Tensor) -> None:
+    """Compute a loss and its gradient for a noisy copy of the clip `hr` (T, 3, H, W)."""
+    loss = OwnLossFunction(entry)
+    if entry.of is not None:
+        loss.piece.to(hr.device).reset()  # only the network knows the shape of that output
+        return
+    truth = hr[None] if entry.takes == "clip" else hr[None, :2]
+    noise = torch.rand(truth.shape, generator=torch.Generator().manual_seed(1)).to(truth)
+    restored = truth.lerp(noise, 0.3).requires_grad_()
+    value = loss(restored, truth)
+    with loss.piece.running():
+        value.backward()
+    if not math.isfinite(value.item()):
+        raise loss.piece.wrong_result(f"{value.item()} for frames of shape {tuple(truth.shape)}")
+    if entry.takes_truth and entry.better is None:
+        closer = loss(truth.lerp(noise, 0.01).requires_grad_(), truth)
+        if closer > value:
+            raise OwnCodeError(
+                f"{loss.piece} rises as the frames get better, so it seems to be a similarity: set "
+                "`better: higher`, or `better: lower` if it should be minimised."
+            )

@@ -1,0 +1,80 @@
+"""Loads the `weights` of a start or baseline, also from one entry of a file or in part."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from pathlib import Path
+
+import torch
+from torch import Tensor
+
+from models import Network
+from models.common import formats
+from pipelines import networks
+from pipelines.clips.corpora.clips import listed
+from pipelines.params.methods import GivenWeights
+from pipelines.support.disk import files
+from pipelines.support.errors import VSRError, unknown
+
+log = logging.getLogger(__name__)
+
+PLAIN_KEY = "params"
+"""The entry in which BasicSR saves the weights that are not averaged."""
+
+
+def load(entry: GivenWeights, path: Path, method: str, options: Mapping[str, object]) -> Network:
+    """Create the network `method` with the weights in a checkpoint file, in evaluation mode.
+
+    Without `key` and `strict`, this is `networks.load_as`. With either, tensors are matched by
+    name, as BasicSR does. Layers that the file lacks then keep the constructor's weights, which are
+    drawn with a fixed seed.
+
+    Raises:
+        VSRError: the file cannot be read or lacks the `key`; none of its tensors fits; or some do
+            not fit, and `strict` is not false.
+    """
+    if entry.key is None and entry.strict is None:
+        return networks.load_as(path, method, options)
+    with torch.random.fork_rng(devices=[]):
+        torch.manual_seed(0)
+        network = networks.create(method, **options)
+    stored = network.build(_tensors(path, entry.key))
+    wanted = network.state_dict()
+    fitting = {}
+    for name, tensor in stored.items():
+        if name in wanted and wanted[name].shape == tensor.shape:
+            fitting[name] = tensor
+    if not fitting:
+        raise VSRError(f"no tensor of {path} fits {method}: choose other weights.")
+    unmatched = [name for name in {**wanted, **stored} if name not in fitting]
+    if unmatched:
+        fault = f"{path} and {method} differ in the tensors {listed(unmatched, 4)}"
+        if entry.strict is not False:
+            raise VSRError(f"{fault}: choose other weights, or add `strict: false` to skip them.")
+        log.warning("%s, which are not loaded.", fault)
+    network.load_state_dict(fitting, strict=False)
+    return network.eval()
+
+
+def _tensors(path: Path, key: str | None) -> dict[str, Tensor]:
+    """Read the tensors in the entry `key` of a checkpoint, by their names without `module.`."""
+    try:
+        content, _ = formats.read(files.local(path))
+    except ValueError as error:
+        raise VSRError(str(error)) from error
+    if not isinstance(content, Mapping):
+        raise VSRError(f"{path} holds no named tensors: remove `key` and `strict`.")
+    if key is not None and key in content:
+        content = content[key]
+    elif PLAIN_KEY in content:
+        if key is not None:
+            log.warning("%s has no %r, so its %r is loaded.", path, key, PLAIN_KEY)
+        content = content[PLAIN_KEY]
+    elif key is not None:
+        raise unknown(f"`key` of {path}", key, map(str, content))
+    tensors = {}
+    for name, value in content.items() if isinstance(content, Mapping) else ():
+        if isinstance(value, Tensor):
+            tensors[str(name).removeprefix("module.")] = value
+    return tensors

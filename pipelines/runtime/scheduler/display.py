@@ -63,11 +63,11 @@ class RunningStage:
         """Record an output line, and the progress and remaining time that it reports, if any."""
         text, reported = status.detach(line)
         self.last_line = text
-        self.is_progress = reported is not None
+        self.is_progress = reported is not None and reported.done is not None
         self.reused |= text.startswith(_REUSED)
         if text.startswith(_ERROR):
             self.error = text.removeprefix(_ERROR)
-        if reported is None:
+        if reported is None or not self.is_progress:
             return
         self.last_line = reported.summary or text
         self.progress = reported.done

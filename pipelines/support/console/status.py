@@ -1,8 +1,8 @@
-"""A stage's progress as data, for the display of `vsr repro`.
+"""A stage's progress, reuse of finished work and errors as data, for the display of `vsr repro`.
 
-`vsr repro` reads only the output of a stage's process. So a line that reports progress carries the
-same facts as JSON, behind a control character. Stages add it only if `vsr repro` asks for it, and
-their logs leave it out.
+`vsr repro` reads only the output of a stage's process. So a line that reports one of these carries
+the same facts as JSON, behind a control character. Stages add it only if `vsr repro` asks for it,
+and their logs leave it out.
 """
 
 from __future__ import annotations
@@ -23,19 +23,23 @@ is_wanted = False
 
 @dataclass(frozen=True)
 class Status:
-    """The facts of a progress line.
+    """The facts that a line of a stage's output reports.
 
     Args:
-        done: the finished share of the work, from 0 to 1.
+        done: the finished share of the work, from 0 to 1; None if the line is not about progress.
         seconds_left: the stage's own estimate, if it has one.
         stepping: the seconds of all steps of a training, at its current speed.
         summary: a shorter text to show instead of the line.
+        reused: whether the stage took finished work instead of computing it.
+        error: why the stage fails.
     """
 
-    done: float
+    done: float | None = None
     seconds_left: float | None = None
     stepping: float | None = None
     summary: str | None = None
+    reused: bool = False
+    error: str | None = None
 
 
 def listen_to_request() -> None:
@@ -48,6 +52,14 @@ def listen_to_request() -> None:
 def attach(line: str, status: Status) -> str:
     """Return the line to print: with its status if that `is_wanted`, otherwise as it is."""
     return f"{line}{_MARK}{json.dumps(asdict(status))}" if is_wanted else line
+
+
+def say_reused(line: str) -> None:
+    """Print a line which says that the stage took finished work instead of computing it.
+
+    `vsr repro` then does not use this run's duration to estimate the next one.
+    """
+    print(attach(line, Status(reused=True)))
 
 
 def detach(line: str) -> tuple[str, Status | None]:

@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field, PositiveFloat, PositiveInt
 
+from pipelines.params.alignment import Aligned
 from pipelines.params.base import Seed, Split, Strict, optional
 
 RENDERED = "rendered"
@@ -115,11 +116,12 @@ class Footage(OwnClips):
     exclude: list[str] = []
 
 
-class Pairs(OwnClips):
+class Pairs(OwnClips, Aligned):
     """A corpus of HR clips with matching LR clips, in the subfolders `hr` and `lr` of `source`.
 
     Both hold videos or folders of frames with the same names. The LR clips are the degradation
-    `given`. `split` is `test` by default; `splits` and `fps` are as for `Footage`.
+    `given`. `split` is `test` by default; `splits` and `fps` are as for `Footage`. If the two sides
+    differ in length or size, or are shifted, `frames`, `size` and `offset` cut both to what they share.
     """
 
     kind: Literal["pairs"]

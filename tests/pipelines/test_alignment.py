@@ -271,6 +271,22 @@ def test_a_shifted_pair_is_reported_with_its_offset(tmp_path, form):
     told, advice = misalignment.warnings([clip], "LR frames", Aligned(), "corpora.mine")
     assert told == "the LR frames of a seem to be 2 frames late and 4 pixels too far left."
     assert "`offset: {frames: 2, right: -4}` in corpora.mine" in advice
+    (aligned,) = pairs(tmp_path, offset={"frames": 2, "right": -4})
+    _, clip = ingested(aligned)
+    assert clip.frames == 6 and not misalignment.warnings([clip], "LR frames", Aligned(), "mine")
+
+
+def test_pairs_of_other_lengths_and_sizes_take_the_keys_that_their_errors_advise(tmp_path):
+    truth = scenes(4, 64, 80)
+    put(tmp_path / "HR" / "a", truth)
+    put(tmp_path / "LR" / "a", quartered([frame[:, :72] for frame in truth[:3]]))
+    with pytest.raises(VSRError, match="`frames: first`"):
+        pairs(tmp_path)
+    with pytest.raises(VSRError, match="`size: top_left`"):
+        pairs(tmp_path, frames="first")
+    ((lr, hr),) = pairs(tmp_path, frames="first", size="top_left")
+    assert hr.region == (0, 0, 64, 72) and len(hr.location.names) == 3
+    assert ingested((lr, hr))[1].attributes.parameters["crop"] == [64, 72]
 
 
 def test_guesses_about_pairs_are_announced(tmp_path, caplog):

@@ -25,6 +25,9 @@ from pipelines.report.analysis.statistics import LEVEL
 
 _TAIL = (1 - LEVEL) / 2
 
+_LOGIT_TO_PROBIT = 16 * np.sqrt(3) / (15 * np.pi)
+"""The factor c for which the logistic function of x is close to the normal distribution's of c x."""
+
 
 class Estimate(NamedTuple):
     """A value and its interval, which needs at least two viewers and two clips."""
@@ -38,6 +41,7 @@ def scores(votes: pd.DataFrame) -> dict[str, Estimate]:
     """Each method's score in log-odds, with a mean of 0; empty unless votes link all methods.
 
     The intervals are those of the profile likelihood, with `_worth_of_a_vote` as each vote's weight.
+    Their far end is moved out by `_attenuation`.
 
     Args:
         votes: one row per vote, with the columns `viewer`, `clip`, `winner` and `loser`.
@@ -62,10 +66,12 @@ def scores(votes: pd.DataFrame) -> dict[str, Estimate]:
     _, outcome_of_vote, same = np.unique(signs, axis=0, return_inverse=True, return_counts=True)
     is_unanimous = same[outcome_of_vote] == counts[pair_of_vote]
     plain_fit = _regress(design, np.where(is_unanimous, fit.model.endog, 1.0))
+    attenuation = _attenuation(votes, signs, values)
     estimates = {}
     for name, value, contrast, worth in zip(methods, values, contrasts, worths, strict=True):
         low = min(value, -_highest_plausible(plain_fit, -contrast, worth))
         high = max(value, _highest_plausible(plain_fit, contrast, worth))
+        low, high = min(low, low * attenuation), max(high, high * attenuation)
         estimates[name] = Estimate(float(value), float(low), float(high))
     return estimates
 
@@ -139,6 +145,39 @@ def _worth_of_a_vote(
     freedom = np.maximum(freedom, min(viewer_freedom, clip_freedom))
     widening = stats.t.isf(_TAIL, freedom) / stats.norm.isf(_TAIL)
     return np.asarray(independent / clustered / widening**2)
+
+
+def _attenuation(votes: pd.DataFrame, signs: np.ndarray, values: np.ndarray) -> float:
+    """The factor, at least 1, by which the methods' mean strengths exceed their pooled scores.
+
+    If a method's strength varies between viewers and clips, its pooled votes are closer to a draw
+    than those of an average viewer on an average clip (Zeger, Liang and Albert, Biometrics 44, 1988).
+    The variation is estimated by the method of moments, from how alike the residuals of one viewer,
+    or of one clip, are.
+
+    Args:
+        signs: (votes, methods), +1 for a vote's winner and -1 for its loser.
+        values: (methods,), the pooled scores in log-odds.
+    """
+    chance = special.expit(signs @ values)  # that the vote's winner wins
+    residuals = (1 - chance)[:, None] * signs
+    information = np.einsum("v,vi,vj->vij", chance * (1 - chance), signs, signs)
+    information = information.reshape(len(votes), -1)
+
+    def products(terms: np.ndarray, *columns: str) -> float:
+        """The sum of `terms[i] @ terms[j]` over all votes i and j that agree in the columns."""
+        groups = [votes[column].to_numpy() for column in columns]
+        return float(np.square(pd.DataFrame(terms).groupby(groups).sum().to_numpy()).sum())
+
+    variance_of_strength = 0.0
+    for column in "viewer", "clip":
+        # Two votes of one viewer on one clip share both sources of variation, so they are left out.
+        observed = products(residuals, column) - products(residuals, "viewer", "clip")
+        per_variance = products(information, column) - products(information, "viewer", "clip")
+        if observed > 0 and per_variance > 0:
+            variance_of_strength += observed / per_variance
+    variance_of_lead = 2 * variance_of_strength  # a vote compares two methods
+    return float(np.sqrt(1 + _LOGIT_TO_PROBIT**2 * variance_of_lead))
 
 
 def _highest_plausible(fit: GLMResults, contrast: np.ndarray, worth: float) -> float:

@@ -225,7 +225,7 @@ def test_intervals_cover_the_true_scores(spread):
             low <= true <= high for true, (_, low, high) in zip(QUALITY, found, strict=True)
         ]
     print(f"covered: {np.mean(covered):.1%}")
-    assert (0.92 if spread < 0.5 else 0.9) <= np.mean(covered) <= 0.98
+    assert 0.92 <= np.mean(covered) <= 0.98
 
 
 def coverage(viewers, clips, spread, rate):

@@ -1,9 +1,10 @@
 """Computes what the report shows, as plain data that each format in `render/` can write.
 
-Read `tables.py` first. It defines the types that the others use: `Pair`, a corpus under a
+Read `tables/parts.py` first. It defines the types that the others use: `Pair`, a corpus under a
 degradation, and `Heading`, how a metric is displayed. Functions that rank or judge expect results
 from `results.current`, which leaves out outdated results and means over unlike frames.
 
+- `tables/`: the ranked tables of suites and of clips.
 - `statistics.py`: paired differences with their intervals, over clips and seeds.
 - `answer.py`: the best and the recommended method on each pair; `footage.py` for a user's clips.
 - `claims.py`: the verdicts on ablations.

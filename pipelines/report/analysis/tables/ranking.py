@@ -1,0 +1,57 @@
+"""Marks the best and the second-best value of each metric among competing scores."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Sequence
+
+from pipelines.report.analysis.tables.parts import Entry, Heading, Mark
+from pipelines.results import Cell, ClipScores
+
+
+def rank(values: Sequence[float | None], metric: Heading) -> list[Mark]:
+    """Mark the best and the second-best values of a column.
+
+    Values are compared as displayed, so equal values share a rank. A single value is not ranked,
+    and neither is a metric without a known direction.
+    """
+    rounded = {}
+    for index, value in enumerate(values):
+        if value is not None:
+            rounded[index] = round(value, metric.decimals)
+    marks: list[Mark] = [""] * len(values)
+    if metric.higher is None or len(rounded) < 2:
+        return marks
+    best_first = sorted(set(rounded.values()), reverse=metric.higher)
+    for index, value in rounded.items():
+        if value == best_first[0]:
+            marks[index] = "best"
+        elif value == best_first[1]:
+            marks[index] = "second"
+    return marks
+
+
+def rank_scores(
+    scores: Sequence[ClipScores | None], metrics: Sequence[Heading], unranked: Container[int] = ()
+) -> list[tuple[Entry, ...]]:
+    """Rank competing scores; returns for each a tuple of entries, one per metric.
+
+    A score that is None gets an empty tuple. Those at the indices `unranked` are shown, but do not
+    compete; see `partial_among`.
+    """
+    entries: list[list[Entry]] = [[] for _ in scores]
+    for metric in metrics:
+        values = [_value(score, metric) for score in scores]
+        competing = [None if index in unranked else value for index, value in enumerate(values)]
+        for index, mark in enumerate(rank(competing, metric)):
+            if scores[index]:
+                entries[index].append(Entry(metric, values[index], mark))
+    return [tuple(of_score) for of_score in entries]
+
+
+def _value(scores: ClipScores | None, metric: Heading) -> float | None:
+    return scores.metrics.get(metric.name) if scores else None
+
+
+def partial_among(cells: Iterable[Cell | None]) -> set[int]:
+    """The indices of the results that cover only part of the frames, and so cannot be ranked."""
+    return {index for index, cell in enumerate(cells) if cell and cell.partial}

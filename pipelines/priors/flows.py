@@ -13,10 +13,7 @@ Columns of the store, at the resolution of the frames. Flow is in pixels, channe
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
-from functools import lru_cache
 from itertools import islice
-from pathlib import Path
 
 import numpy as np
 import torch
@@ -27,8 +24,8 @@ from models.common import dis
 from models.common.resize import imresize
 from models.common.warp import flow_warp
 from pipelines import params, weights
-from pipelines.clips.frame_batches import batches
-from pipelines.clips.store import Clip, ClipAttributes, Frame, Store
+from pipelines.clips.store import Clip, Frame, Store
+from pipelines.priors.worker import PriorWorker
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cuda import without_tf32
 
@@ -47,7 +44,7 @@ float32 in pixels each.
 """
 
 
-class Flows:
+class Flows(PriorWorker):
     """A worker that computes the optical flow and occlusion of clips.
 
     It loads its weights once and keeps only one batch of frames in memory.
@@ -58,7 +55,7 @@ class Flows:
     """
 
     def __init__(self, model: Model, device: str) -> None:
-        self._provenance = weights.provenance(model)
+        super().__init__(weights.provenance(model))
         self._model, self._device = model, device
         self._estimator: Estimator
         if isinstance(model, params.Raft):
@@ -67,21 +64,6 @@ class Flows:
             self._estimator, self._pairs = raft.estimator(model, device), model.batch
         else:
             self._estimator, self._pairs = _dis(model), 1
-        self._store = lru_cache(maxsize=1)(Store)  # opened once for all its clips
-
-    def __call__(self, job: tuple[Path | str, str]) -> Iterator[list[Frame] | ClipAttributes]:
-        """Yield the flow of all frames of a clip in batches, then the clip's attributes.
-
-        `job` is the path of the store and the name of the clip.
-
-        Raises:
-            VSRError: the frames are too small for DIS, or the GPU runs out of memory.
-        """
-        path, clip = job
-        store = self._store(path)
-        source = store.clips[clip].attributes
-        yield from batches(self.stream(store.frames(clip), (source.height, source.width)))
-        yield replace(source, parameters=self._provenance)
 
     @torch.inference_mode()
     @without_tf32()

@@ -8,17 +8,14 @@ methods that stack them as channels need a fixed order.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
-from functools import lru_cache
-from pathlib import Path
 from typing import Protocol
 
 import numpy as np
 
 from pipelines import params, weights
-from pipelines.clips.frame_batches import batches
-from pipelines.clips.store import ClipAttributes, Frame, Store
+from pipelines.clips.store import Frame, Store
 from pipelines.priors import sam
+from pipelines.priors.worker import PriorWorker
 
 Model = params.Sam | params.Felzenszwalb
 
@@ -32,7 +29,7 @@ class Segmenter(Protocol):
     def __call__(self, frame: np.ndarray, /) -> tuple[np.ndarray, np.ndarray]: ...
 
 
-class Masks:
+class Masks(PriorWorker):
     """A worker that computes the masks of clips. It loads its weights once.
 
     Args:
@@ -41,23 +38,11 @@ class Masks:
     """
 
     def __init__(self, model: Model, device: str) -> None:
+        super().__init__(weights.provenance(model))
         self._model = model
-        self._provenance = weights.provenance(model)
         self._segment: Segmenter = (
             sam.segmenter(model, device) if isinstance(model, params.Sam) else _felzenszwalb(model)
         )
-        self._store = lru_cache(maxsize=1)(Store)  # opened once for all its clips
-
-    def __call__(self, job: tuple[Path | str, str]) -> Iterator[list[Frame] | ClipAttributes]:
-        """Yield the masks of all frames of a clip in batches, then the clip's attributes.
-
-        `job` is the path of the store and the name of the clip.
-        """
-        path, clip = job
-        store = self._store(path)
-        source = store.clips[clip].attributes
-        yield from batches(self.stream(store.frames(clip), (source.height, source.width)))
-        yield replace(source, parameters=self._provenance)
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:
         """Yield the `masks` and `scores` of each of the frames, (H, W, 3) uint8."""

@@ -7,10 +7,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
-from functools import lru_cache
 from itertools import islice
-from pathlib import Path
 
 import numpy as np
 import torch
@@ -19,19 +16,19 @@ from torch import Tensor
 from models import Network
 from models.common.registry import pad_frames
 from pipelines import networks, params, weights
-from pipelines.clips.frame_batches import batches
 from pipelines.clips.levels import to_tensor
-from pipelines.clips.store import ClipAttributes, Frame, Store
+from pipelines.clips.store import Frame, Store
 from pipelines.own_code import Piece
 from pipelines.own_code.pool import PiecePool
 from pipelines.priors import kinds
+from pipelines.priors.worker import PriorWorker
 from pipelines.support.errors import VSRError
 
 _TRIAL_SHAPE = (3, 48, 64, 3)
 """The (T, H, W, 3) of the random clip on which `check` tries a prior."""
 
 
-class Own:
+class Own(PriorWorker):
     """A worker that computes a user's prior of clips. It loads the code once.
 
     Args:
@@ -40,21 +37,9 @@ class Own:
     """
 
     def __init__(self, model: params.OwnPrior, device: str) -> None:
+        super().__init__(weights.provenance(model))
         self._model = model
-        self._provenance = weights.provenance(model)
         self._pieces = PiecePool(model, "the prior", device)
-        self._store = lru_cache(maxsize=1)(Store)  # opened once for all its clips
-
-    def __call__(self, job: tuple[Path | str, str]) -> Iterator[list[Frame] | ClipAttributes]:
-        """Yield the prior of all frames of a clip in batches, then the clip's attributes.
-
-        `job` is the path of the store and the name of the clip.
-        """
-        path, clip = job
-        store = self._store(path)
-        source = store.clips[clip].attributes
-        yield from batches(self.stream(store.frames(clip), (source.height, source.width)))
-        yield replace(source, parameters=self._provenance)
 
     def stream(
         self, frames: Iterable[np.ndarray], size: tuple[int, int], channels: int | None = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from itertools import product
 
 from pipelines import params
 from pipelines.priors import guides
@@ -24,11 +25,7 @@ def run(arguments: Namespace) -> None:
         **loaded.experiments,
     }
     entry = params.entry("method", networks, method)
-    pairs = {
-        (corpus, degradation)
-        for corpus in loaded.corpora
-        for degradation in loaded.tests.degradations
-    }
+    pairs = set(product(loaded.corpora, loaded.tests.degradations))
     if isinstance(entry, params.Experiment):
         pairs.add((entry.corpus, entry.degradation))
     with atomic_folder(data("guides", method)) as building:

@@ -25,9 +25,12 @@ def run(arguments: Namespace) -> None:
     parts = {
         f"{place}.safetensors": saved_network.read(folder) for place, folder in folders.items()
     }
+    notes = []
+    for part in parts.values():
+        notes += [f"{part['name']}: {note}" for note in part["notes"]]
     record = {
         "name": name,
-        "notes": [f"{part['name']}: {note}" for part in parts.values() for note in part["notes"]],
+        "notes": notes,
         "parts": [{**part, "file": file} for file, part in parts.items()],
     }
     verify(stage)

@@ -29,7 +29,8 @@ def run(arguments: Namespace) -> None:
     check_data(f"trained/{name}", f"hr/{corpus}", f"lr/{corpus}/{degradation}", f"guides/{name}")
     # Half of all pairs end here. They have no work to resume, so they skip the run key, which takes
     # DVC a second to compute.
-    if not (about := _about(loaded, *cell)).applicable:
+    about = _about(loaded, *cell)
+    if not about.applicable:
         assemble(out, [], out, about.model_dump(mode="json"))
         print(f"{name} on {corpus} {degradation}: not applicable, {about.reason}")
         return
@@ -54,7 +55,8 @@ def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> R
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
-    clips = [clip.name for clip in lr.split(test.split)] if lr.clips else []
+    lr_clips = lr.split(test.split) if lr.clips else []
+    clips = [clip.name for clip in lr_clips]
     prior = _prior(name, corpus, degradation)
     reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips)
     if reason is None and record["priors"] and prior is None:
@@ -62,6 +64,7 @@ def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> R
             f"the network sees {' and '.join(record['priors'])}, and none were computed of "
             f"lr/{corpus}/{degradation}"
         )
+    lr_size = fit.size(lr_clips[0]) if lr_clips else None
     return Restored(
         method=name,
         network=record["network"],
@@ -71,7 +74,7 @@ def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> R
         corpus=corpus,
         degradation=degradation,
         split=test.split,
-        lr=fit.size(lr.clip(clips[0])) if clips else None,
+        lr=lr_size,
         applicable=reason is None,
         reason=reason,
         notes=tuple(record["notes"]),
@@ -127,7 +130,8 @@ def restore_clips(
     lr = Store(data("lr", about.corpus, about.degradation))
     clips = lr.names(about.split)
     prior = _prior(about.method, about.corpus, about.degradation)
-    reused = earlier.find_clips(stage, clips) if out in stage.outs else {}  # else none are kept
+    # Frames that `score` restores for itself are no output of a stage, so no earlier run has any.
+    reused = earlier.find_clips(stage, clips) if out in stage.outs else {}
     new = [
         clip for clip in clips if clip not in reused and not is_finished(work / "restored", clip)
     ]
@@ -135,9 +139,8 @@ def restore_clips(
         _announce(about.method, passes, lr, new)
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
     network = saved_network.has_weights(checkpoint.parent)
-    with placement.choose_placement(
-        _seconds(record, checkpoint, placement.pixels(lr, new)), work if new else None, network
-    ) as place:
+    seconds = _seconds(record, checkpoint, placement.pixels(lr, new))
+    with placement.choose_placement(seconds, work if new else None, network) as place:
         about = about.model_copy(update={"device": devices_used.of(work)})
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
         factory = partial(
@@ -151,13 +154,15 @@ def restore_clips(
             prompt,
         )
         time_scale = record["time_scale"]
+        # A network that interpolates adds frames only between the given ones.
+        lengths = {clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()}
         store_builder.build(
             {clip: clip for clip in clips},
             factory,
             {"restored": (out, None)},
             work,
             label=f"restore {about.method} {about.corpus} {about.degradation}",
-            lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},
+            lengths=lengths,
             gpus=place.gpus,
             here=place.here,
             native=network,
@@ -178,7 +183,7 @@ def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> flo
 
     if record.get("adaptation") or record.get("pretrained"):
         return None
-    parameters = checkpoint.stat().st_size / 4
+    parameters = checkpoint.stat().st_size / 4  # four bytes each
     return (
         pixels
         * record["time_scale"]
@@ -189,23 +194,20 @@ def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> flo
 def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]) -> str | None:
     """Return why the restored frames would not match the HR frames in size or time, or None."""
     scale = None if record["any_scale"] else record["scale"]
-    if not fit.has_truth(first := lr.clip(clips[0])):
+    first = lr.clip(clips[0])
+    if not fit.has_truth(first):
         corpus_scale = first.attributes.parameters["crop"][0] / first.attributes.height
-        fits = scale in (None, corpus_scale) and record["time_scale"] == 1
+        if scale in (None, corpus_scale) and record["time_scale"] == 1:
+            return None
         return (
-            None
-            if fits
-            else f"the corpus is restored at a scale of {corpus_scale:g} and its own frame rate, "
+            f"the corpus is restored at a scale of {corpus_scale:g} and its own frame rate, "
             "and the network has others"
         )
-    return next(
-        (
-            reason
-            for clip in clips
-            if (reason := fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"]))
-        ),
-        None,
-    )
+    for clip in clips:
+        reason = fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"])
+        if reason:
+            return reason
+    return None
 
 
 def _prior(method: str, corpus: str, degradation: str) -> Path | None:

@@ -54,38 +54,35 @@ class KnownScores:
         """
         lacking = {clip: self.missing(clip) for clip in clips}
         result = results.read(folder)
-        if result.lead_protocol != self._protocols[0] or result.protocols.keys() != {
-            *self._protocols
-        }:
+        has_same_lead = result.lead_protocol == self._protocols[0]
+        if not has_same_lead or set(result.protocols) != set(self._protocols):
             return False
-        usable = [
-            name
-            for name, metric in self._metrics.items()
-            if name in result.lead.metrics
-            and name not in edited
-            and (only is None or name in only)
-            and not metric.combine
-            and not any(note.startswith(f"{name} (") for note in result.notes)
-        ]
+        usable = []
+        for name in self._metrics:
+            is_wanted = name not in edited and (only is None or name in only)
+            if is_wanted and self._is_reusable(name, result):
+                usable.append(name)
         rows = defaultdict(list)
         with pq.ParquetFile(folder / results.VALUES) as file:
             for row in file.read().to_pylist():
                 rows[row["clip"], row["protocol"]].append(row)
         for clip in clips:
-            scores = [
-                ClipScore(
-                    clip,
-                    name,
-                    rows[clip, name],
-                    own.metrics,
-                    {},
-                    own.frames,
-                    own.lossless,
-                    result.measured_with,
+            scores = []
+            for protocol in self._protocols:
+                stored = result.protocols[protocol].clips.get(clip)
+                if stored is None:  # the protocol scores only clips of another motion
+                    continue
+                score = ClipScore(
+                    clip=clip,
+                    protocol=protocol,
+                    measured=rows[clip, protocol],
+                    values=stored.metrics,
+                    set_parts={},
+                    frames=stored.frames,
+                    lossless=stored.lossless,
+                    details=result.measured_with,
                 )
-                for name in self._protocols
-                if (own := result.protocols[name].clips.get(clip))
-            ]
+                scores.append(score)
             samples = results.sample(folder, clip).glob("*") if clip in self._pictured else ()
             files = {path.name: path.read_bytes() for path in samples}
             if results.VIDEO in files:
@@ -94,6 +91,13 @@ class KnownScores:
                 self._sources[clip] = dict.fromkeys(usable, scores) | self._sources[clip]
                 self._pictures[clip] = files | self._pictures.get(clip, {})
         return lacking != {clip: self.missing(clip) for clip in clips}
+
+    def _is_reusable(self, name: str, result: results.Result) -> bool:
+        """Whether a result stores all that a new one needs of a metric's scores of single clips."""
+        is_of_whole_set = self._metrics[name].combine is not None
+        # `results.gap_note` begins like this if the metric left frames out.
+        has_gaps = any(note.startswith(f"{name} (") for note in result.notes)
+        return name in result.lead.metrics and not is_of_whole_set and not has_gaps
 
     def add(self, scored: ClipResult, names: Sequence[str]) -> None:
         """Take these metrics of a clip that has just been scored, and its sample files."""

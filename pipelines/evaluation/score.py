@@ -7,6 +7,7 @@ such as VMAF and FID, give one value per clip or test set instead.
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -167,10 +168,8 @@ class Scorer:
                     self.protocol.select(truth, metric.channel),
                 )
             # A stateful measure cannot continue after an error, so it loses the whole clip.
-            with self._skip_on_error(
-                metric,
-                1 if isinstance(self._measures[metric.name], Framewise) else len(self._scored),
-            ):
+            is_framewise = isinstance(self._measures[metric.name], Framewise)
+            with self._skip_on_error(metric, 1 if is_framewise else len(self._scored)):
                 with _prefix_errors(where, metric):
                     if min(pair[0].shape[:2]) < metric.smallest:
                         raise VSRError(
@@ -288,17 +287,20 @@ def metrics_by_protocol(
         VSRError: a metric is unknown.
     """
     dependent = [name for name in metrics if registry.get(name).channel == "protocol"]
-    return {
-        protocol.name: dependent if index else list(metrics)
-        for index, protocol in enumerate(protocols)
-    }
+    assigned = {}
+    for index, protocol in enumerate(protocols):
+        assigned[protocol.name] = list(metrics) if index == 0 else dependent
+    return assigned
 
 
 def unavailable(metrics: Iterable[str]) -> dict[str, str]:
-    """The reason for each of the metrics that cannot be computed on this machine."""
-    return {
-        name: reason for name in metrics if (reason := registry.unavailable(registry.get(name)))
-    }
+    """Return the metrics that cannot be computed on this machine, each with the reason."""
+    reasons = {}
+    for name in metrics:
+        reason = registry.unavailable(registry.get(name))
+        if reason:
+            reasons[name] = reason
+    return reasons
 
 
 def available(
@@ -411,31 +413,30 @@ def summarise(
             f"cannot average scores of {len(protocols)} protocols: use the scores of one."
         )
     scores = sorted(scores, key=lambda score: score.clip)
-    names = dict.fromkeys(name for score in scores for name in score.values)
-    means = {
-        name: _mean([score.values[name] for score in scores if name in score.values])
-        for name in names
-    }
+    values_by_metric = defaultdict(list)
+    scores_by_set_metric = defaultdict(list)
+    clips = {}
+    for score in scores:
+        for name, value in score.values.items():
+            values_by_metric[name].append(value)
+        for name in score.set_parts:
+            scores_by_set_metric[name].append(score)
+        clips[score.clip] = ClipScores(
+            metrics=score.values, frames=score.frames, lossless=score.lossless
+        )
+
+    means = {name: _mean(values) for name, values in values_by_metric.items()}
     skipped = dict(skipped)
-    for name in dict.fromkeys(name for score in scores for name in score.set_parts):
+    for name, contributing in scores_by_set_metric.items():
         try:
-            means[name] = _set_value(name, [score for score in scores if name in score.set_parts])
+            means[name] = _set_value(name, contributing)
         except VSRError as error:
             if not (lenient and means):
                 raise
             skipped[name] = str(error)
-    return Scores(
-        metrics=means,
-        frames=sum(score.frames for score in scores),
-        lossless=sum(score.lossless for score in scores),
-        skipped=dict(skipped),
-        clips={
-            score.clip: ClipScores(
-                metrics=score.values, frames=score.frames, lossless=score.lossless
-            )
-            for score in scores
-        },
-    )
+    frames = sum(score.frames for score in scores)
+    lossless = sum(score.lossless for score in scores)
+    return Scores(metrics=means, frames=frames, lossless=lossless, skipped=skipped, clips=clips)
 
 
 def _set_value(name: str, scores: Sequence[ClipScore]) -> float:

@@ -120,7 +120,8 @@ def write(folder: Path, network: Network, record: Record) -> Record:
         "time_scale": network.time_scale,
         "any_scale": network.any_scale,
     }
-    if sources := {name: asdict(source) for name, source in network.frozen_sources.items()}:
+    sources = {name: asdict(source) for name, source in network.frozen_sources.items()}
+    if sources:
         of_network["pretrained"] = sources
     with files.outgoing(folder) as building:
         models.save(network, building / WEIGHTS)
@@ -146,6 +147,7 @@ def read(folder: Path) -> Record:
 
 
 def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
+    """Return a record in today's format. `path` is its file, for the error if it is too new."""
     check_version("record of a network", path, record.get("version"), VERSION)
     if "parts" in record:
         return {**record, "parts": [_current(part, path) for part in record["parts"]]}
@@ -154,8 +156,9 @@ def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
     # Version 1 had few networks, so the missing fields follow from the name. That avoids importing
     # torch, which takes seconds.
     network = record["network"]
+    scale = 1 if network == "spynet" else record["params"].get("options.scale", 4)
     filled = {
-        "scale": 1 if network == "spynet" else record["params"].get("options.scale", 4),
+        "scale": scale,
         "time_scale": 1,
         "any_scale": network.endswith(("bicubic", "_metasr", "_liif", "_lte", "_dcgu")),
         "priors": ["masks"] if network.startswith("seem_") else [],

@@ -74,6 +74,7 @@ def run(arguments: Namespace) -> None:
     for warning in _warnings(name, external, restored_clips, guesses):
         log.warning(f"{label}: {warning}")
     notes, caveats = _notes(external, restored_clips) if restored_clips else ([], [])
+    is_partial = any(clip.attributes.parameters[fit.PART] for clip in restored_clips)
     about = Restored(
         method=name,
         network=params.EXTERNAL,
@@ -84,7 +85,7 @@ def run(arguments: Namespace) -> None:
         applicable=reason is None,
         reason=reason,
         notes=tuple(notes),
-        partial=any(clip.attributes.parameters[fit.PART] for clip in restored_clips),
+        partial=is_partial,
         caveats=tuple(caveats),
         inputs=stage.inputs,
         run_key=shared.run_key(name, external),
@@ -160,7 +161,12 @@ def _take(
                 failures[clip.name] = str(error)
         if failures:
             raise workers.failed(label, failures, len(clips))
-    return [done for clip in clips if (done := finished(work, clip.name))]
+    restored_clips = []
+    for clip in clips:
+        restored = finished(work, clip.name)
+        if restored:
+            restored_clips.append(restored)
+    return restored_clips
 
 
 def _write(
@@ -185,29 +191,25 @@ def _write(
     fps = source.fps * fit.time_factor(lr)
     search = shifts.Search(layout.count, layout.scored) if fit.has_truth(hr.clip(lr.name)) else None
     top, left = layout.origin or (0, 0)
+    height, width = layout.scored
     with ClipWriter(work, lr.name, compress=True) as writer:
-        for index, frame in enumerate(
-            progress.counted(conformance.fitted(restored, layout)), layout.first
-        ):
+        frames = progress.counted(conformance.fitted(restored, layout))
+        for index, frame in enumerate(frames, layout.first):
             writer.append({"rgb": frame})
             if search:
-                search.add(
-                    frame,
-                    hr.frame(lr.name, fit.spanned(lr)[index])[top:, left:][
-                        : layout.scored[0], : layout.scored[1]
-                    ],
-                )
-        parameters = {
+                truth = hr.frame(lr.name, fit.spanned(lr)[index])
+                search.add(frame, truth[top:, left:][:height, :width])
+        lossy_codec = losses.lossy_codec(restored)
+        colour_guesses = matching.colour_notes(restored.info, external) if restored.info else ()
+        parameters: dict[str, object] = {
             "fit": asdict(layout),
             fit.PART: layout.part,
-            "lossy": losses.lossy_codec(restored),
-            "guesses": [
-                *(matching.colour_notes(restored.info, external) if restored.info else ()),
-                *matching.rate_notes(restored.fps, fps),
-            ],
-            **(misalignment.found(search) if search else {}),
+            "lossy": lossy_codec,
+            "guesses": [*colour_guesses, *matching.rate_notes(restored.fps, fps)],
         }
-        writer.finish(ClipAttributes(source.split, fps, *layout.scored, source.source, parameters))
+        if search:
+            parameters |= misalignment.found(search)
+        writer.finish(ClipAttributes(source.split, fps, height, width, source.source, parameters))
 
 
 def _warnings(
@@ -217,18 +219,17 @@ def _warnings(
     clips_of: dict[str, list[str]] = {}
     for clip in taken:
         parameters = clip.attributes.parameters
-        lossy = (
-            [f"it is {results.LOSSY} ({parameters['lossy']}), and scored with that loss"]
-            if parameters["lossy"]
-            else []
-        )
-        for note in (*parameters["guesses"], *lossy):
+        notes = list(parameters["guesses"])
+        if parameters["lossy"]:
+            codec = parameters["lossy"]
+            notes.append(f"it is {results.LOSSY} ({codec}), and scored with that loss")
+        for note in notes:
             clips_of.setdefault(note, []).append(clip.name)
-    return [
-        *(f"{guess}." for guess in guesses),
-        *(f"{listed(clips, 3)}: {note}." for note, clips in clips_of.items()),
-        *misalignment.warnings(taken, "results", external, f"externals.{name}"),
-    ]
+    warnings = [f"{guess}." for guess in guesses]
+    for note, clips in clips_of.items():
+        warnings.append(f"{listed(clips, 3)}: {note}.")
+    warnings += misalignment.warnings(taken, "results", external, f"externals.{name}")
+    return warnings
 
 
 def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str], list[str]]:
@@ -243,7 +244,11 @@ def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str],
     codecs = ", ".join(sorted({entry["lossy"] for entry in parameters if entry["lossy"]}))
     lossy = [f"{results.LOSSY} ({codecs})"] if codecs else []
     misaligned = misalignment.notes(taken, "results")
-    caveats = [results.LOSSY] * bool(lossy) + [results.MISALIGNED] * bool(misaligned)
+    caveats = []
+    if lossy:
+        caveats.append(results.LOSSY)
+    if misaligned:
+        caveats.append(results.MISALIGNED)
     return [f"external: {origin}", *conformance.notes(fits, external), *lossy, *misaligned], caveats
 
 

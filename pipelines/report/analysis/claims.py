@@ -317,7 +317,10 @@ def _by_clip(
 
 def _mean(seeds: Sequence[ByClip]) -> float:
     """The mean over all seeds and clips."""
-    return fmean(value for values in seeds for value in values.values())
+    values: list[float] = []
+    for by_clip in seeds:
+        values += by_clip.values()
+    return fmean(values)
 
 
 def count(found: Sequence[Finding]) -> str:

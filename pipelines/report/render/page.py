@@ -364,12 +364,11 @@ def _relabelled(params: Params, method: str, points: Points) -> Points:
     if "validation" in available or training is None or training.selects:
         return points
     split = "test" if "test" in available else "train"
-    return {
-        step: {f"{split}/psnr": values["validation/psnr"]}
-        if "validation/psnr" in values
-        else values
-        for step, values in points.items()
-    }
+    relabelled = dict(points)
+    for step, values in points.items():
+        if "validation/psnr" in values:
+            relabelled[step] = {f"{split}/psnr": values["validation/psnr"]}
+    return relabelled
 
 
 def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:

@@ -122,13 +122,15 @@ def mix(first: Mapping[str, Tensor], second: Mapping[str, Tensor], share: float)
     Integer buffers are taken from the dict with the larger share.
     """
     nearer = second if share >= 0.5 else first
-    exact = share in (0, 1)
-    return {
-        name: torch.lerp(first[name], second[name], share)
-        if value.is_floating_point() and not exact
-        else value
-        for name, value in nearer.items()
-    }
+    if share in (0, 1):
+        return dict(nearer)
+    mixed = {}
+    for name, value in nearer.items():
+        if value.is_floating_point():
+            mixed[name] = torch.lerp(first[name], second[name], share)
+        else:
+            mixed[name] = value
+    return mixed
 
 
 def describe(

@@ -79,14 +79,7 @@ def begin_with(network: Network, folder: Path) -> Beginning:
                 raise VSRError(
                     f"{network.name} cannot start from {origin.name}: {error}"
                 ) from error
-        part = next(
-            (
-                name
-                for name, child in network.named_children()
-                if isinstance(source, type(child)) and type(child) is not nn.Module
-            ),
-            None,
-        )
+        part = _child_like(network, source)
         prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))
         scopes[prefix] = scope
         target_modules = _by_module(scope)
@@ -125,7 +118,8 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         for name in [part] if part else shared:
             random.pop(name, None)
         random |= {name: origin.name for name in origin.random if not part and name in shared}
-        notes.append(f"{f'its {part} ' if part else ''}begins with {origin.name} ({origin.note})")
+        subject = f"its {part} " if part else ""
+        notes.append(f"{subject}begins with {origin.name} ({origin.note})")
         unused = [module for module in source_modules if module not in shared]
         if unused:
             notes.append(f"not used of it: {', '.join(unused)}")
@@ -135,31 +129,36 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         raise VSRError(str(error)) from error
     untouched = [part for part in networks.subnetworks(network) if not _includes(copied, part)]
     # If only parts were copied, everything else is obviously new, and is not listed.
-    new = [
-        prefix + module
-        for prefix, scope in scopes.items()
-        for module in _by_module(scope)
-        if prefix + module not in untouched and not _includes(copied, prefix + module)
-    ]
+    new = []
+    for prefix, scope in scopes.items():
+        for module in _by_module(scope):
+            path = prefix + module
+            if path not in untouched and not _includes(copied, path):
+                new.append(path)
     if new:
         notes.append(f"new: {', '.join(new)}")
     notes += [f"the {part} of {origin} began at random" for part, origin in random.items()]
     notes += [f"its {part} begins at random" for part in untouched]
-    missing = [
-        key
-        for key, _ in network.named_parameters()
-        if not any(f"{key}.".startswith(f"{module}.") for module in copied)
-    ]
+    missing = [key for key, _ in network.named_parameters() if not _is_inside(key, copied)]
     return Beginning("; ".join(notes), (*random, *untouched), (*missing, *fresh))
+
+
+def _child_like(network: Network, source: Network) -> str | None:
+    """Return the name of the first direct submodule that has the type of `source`, or None."""
+    for name, child in network.named_children():
+        # Every network is an `nn.Module`, so a child of exactly that type says nothing.
+        if isinstance(source, type(child)) and type(child) is not nn.Module:
+            return name
+    return None
 
 
 def _output_layer(network: Network, source: Network) -> list[str]:
     """Return the names of the parameters of the layer `last` whose shape differs in `source`."""
     last = getattr(network, "last", None)
+    if not isinstance(last, nn.Module):
+        return []
     source_state = source.state_dict()
-    last_ids = (
-        {id(parameter) for parameter in last.parameters()} if isinstance(last, nn.Module) else set()
-    )
+    last_ids = {id(parameter) for parameter in last.parameters()}
     return [
         name
         for name, value in network.named_parameters()
@@ -170,6 +169,11 @@ def _output_layer(network: Network, source: Network) -> list[str]:
 def _includes(copied: Iterable[str], module: str) -> bool:
     """Return whether a module, or one inside it, is among the `copied` ones."""
     return any(name == module or name.startswith(f"{module}.") for name in copied)
+
+
+def _is_inside(parameter: str, modules: Iterable[str]) -> bool:
+    """Return whether the parameter of this dotted name is one of `modules` or belongs to one."""
+    return any(f"{parameter}.".startswith(f"{module}.") for module in modules)
 
 
 def _by_module(network: nn.Module, wanted: Callable[[str], bool] | None = None) -> dict[str, State]:

@@ -90,8 +90,12 @@ def compare(clip: str, lr: Tensor, restored: Tensor, truth: Tensor, shown: bool 
     height, width = truth.shape[-2:]
     bicubic = networks.create("bicubic")(lr, size=(height, width))
     parts = {"lr": lr, "bicubic": bicubic, "restored": restored, "truth": truth}
-    frames = {name: [to_frame(frame) for frame in part] for name, part in parts.items()}
-    middle = {name: part[len(part) // 2] for name, part in frames.items()} if shown else {}
+    frames = {}
+    middle = {}
+    for name, part in parts.items():
+        frames[name] = [to_frame(frame) for frame in part]
+        if shown:
+            middle[name] = frames[name][len(part) // 2]
     return Compared(
         clip,
         luma_psnr(frames["restored"], frames["truth"]),
@@ -113,12 +117,12 @@ def images(compared: Iterable[Compared], step: int) -> Images:
     The keys are `<clip>/restored` and, at step 0, also `<clip>/lr`, `<clip>/bicubic` and
     `<clip>/truth`.
     """
-    return {
-        f"{result.clip}/{name}": frame
-        for result in list(compared)[:SHOWN]
-        for name, frame in result.frames.items()
-        if name == "restored" or not step
-    }
+    logged = {}
+    for result in list(compared)[:SHOWN]:
+        for name, frame in result.frames.items():
+            if name == "restored" or step == 0:  # the others stay the same during a training
+                logged[f"{result.clip}/{name}"] = frame
+    return logged
 
 
 def luma_psnr(restored: list[np.ndarray], truth: list[np.ndarray]) -> float:

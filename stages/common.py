@@ -8,8 +8,8 @@ import logging
 import os
 import shutil
 import sys
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from pipelines import params
@@ -51,7 +51,7 @@ def main(
     for argument, text in optional.items():
         parser.add_argument(f"--{argument}", help=text)
     logs.configure()
-    with ExitStack() as stack:
+    with _errors_as_status(), ExitStack() as stack:
         with translate_errors():
             parsed = parser.parse_args()
             status.listen_to_request()
@@ -69,9 +69,21 @@ def main(
                 ended.code += f" Log: {file}"
             raise
         except Exception:
-            log.exception("error: the stage failed unexpectedly. Log: %s", file)
+            message = f"error: the stage failed unexpectedly. Log: {file}"
+            log.exception(status.attach_errors(message))
             raise SystemExit(1) from None
     freeze_objects()  # shortens the collection at exit, which takes up to a second with torch
+
+
+@contextmanager
+def _errors_as_status() -> Iterator[None]:
+    """If the block exits with an error message, attach the status that `vsr repro` reads."""
+    try:
+        yield
+    except SystemExit as ended:
+        if isinstance(ended.code, str):
+            ended.code = status.attach_errors(ended.code)
+        raise
 
 
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:
@@ -99,7 +111,9 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     lineage.start_work(stage)
     if unrecorded.restore(stage):
         end(stage)
-        print("reused the outputs of its last run, which had ended before DVC recorded them")
+        status.say_reused(
+            "reused the outputs of its last run, which had ended before DVC recorded them"
+        )
         raise SystemExit(0)
     return stage, loaded
 

@@ -21,6 +21,7 @@ from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.reuse.earlier import find_training
 from pipelines.runtime.tracking import curves, tracked
 from pipelines.support import settings
+from pipelines.support.console import status
 from pipelines.support.console.notes import Note, show
 from pipelines.support.disk import files
 from pipelines.training import saved_network
@@ -138,7 +139,7 @@ def train(
     if notes:
         print("; ".join(notes))
     if earlier:
-        print(
+        status.say_reused(
             f"reused the finished training of {earlier.record['name']}, which read the same inputs"
         )
 

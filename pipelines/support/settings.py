@@ -180,7 +180,7 @@ MAX_UNPACKED_GB = Setting("VSR_MAX_UNPACKED_GB", 200, float, "a number of gigaby
 PARALLEL_STAGES = integer("VSR_PARALLEL_STAGES", 1)
 # Internal, likewise: the address of the local cluster that it started for them.
 OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
-# Internal, likewise: stages attach data to their progress lines; see `status.py`.
+# Internal, likewise: stages attach data to their lines; see `console/status.py`.
 STATUS = switch("VSR_STATUS", default=False)
 # Internal: the workspace whose cells and footage the running command has already recorded.
 REFRESHED = Setting("VSR_REFRESHED", None, str)

@@ -51,14 +51,14 @@ def folder_hash(folder: Path, memory: Path, label: str) -> str:
     with _naming_unreadable_files():
         files = _list_files(folder, progress)
         listing = _md5(os.fsencode("\0".join(f"{path}\0{stamp}" for path, stamp, _ in files)))
-        with closing(_open_database(memory)) as known:
+        with closing(_open_database(memory)) as database:
             query = "SELECT md5 FROM files WHERE path = ? AND stamp = ?"
-            if row := known.execute(query, (_ALL, listing.hexdigest())).fetchone():
+            if row := database.execute(query, (_ALL, listing.hexdigest())).fetchone():
                 return str(row[0])
-            hashes = _hashes(str(folder), files, known, progress)
+            hashes = _hash_files(str(folder), files, database, progress)
             entries = [{"md5": hashes[path], "relpath": path} for path, _, _ in files]
             checksum = f"{_md5(json.dumps(entries).encode()).hexdigest()}.dir"
-            _remember(known, [(_ALL, listing.hexdigest(), checksum)])
+            _remember(database, [(_ALL, listing.hexdigest(), checksum)])
     return checksum
 
 
@@ -67,8 +67,8 @@ def file_hashes(folder: Path, memory: Path, label: str) -> dict[str, str]:
     `folder_hash`, and reads no file that this has read before.
     """
     progress = _reporter(label)
-    with _naming_unreadable_files(), closing(_open_database(memory)) as known:
-        return _hashes(str(folder), _list_files(folder, progress), known, progress)
+    with _naming_unreadable_files(), closing(_open_database(memory)) as database:
+        return _hash_files(str(folder), _list_files(folder, progress), database, progress)
 
 
 @contextmanager
@@ -111,34 +111,34 @@ def _walk(folder: str, prefix: str, above: set[str]) -> Iterator[list[File]]:
             yield from _walk(entry.path, f"{prefix}{entry.name}/", above)
 
 
-def _hashes(
-    folder: str, files: list[File], known: sqlite3.Connection, progress: Callable[[str], None]
+def _hash_files(
+    folder: str, files: list[File], database: sqlite3.Connection, progress: Callable[[str], None]
 ) -> dict[str, str]:
-    """The MD5 of each file by path. Only those whose stamp is not `known` are read."""
+    """The MD5 of each file by path. A file is read only if the `database` lacks its stamp."""
     stamps = {path: stamp for path, stamp, _ in files}
-    hashes = {
-        path: md5
-        for encoded, stamp, md5 in known.execute("SELECT * FROM files")
-        if stamps.get(path := os.fsdecode(encoded)) == stamp
-    }
+    hashes: dict[str, str] = {}
+    for encoded, stamp, md5 in database.execute("SELECT * FROM files"):
+        path = os.fsdecode(encoded)
+        if stamps.get(path) == stamp:
+            hashes[path] = md5
     new = [file for file in files if file[0] not in hashes]
     mean = sum(size for _, _, size in new) // max(1, len(new))
     step = max(1, min(_BATCH_FILES, _BATCH_BYTES // max(1, mean)))
 
     def read(start: int) -> dict[str, str]:
-        return {path: _of_file(f"{folder}/{path}") for path, _, _ in new[start : start + step]}
+        return {path: _hash_file(f"{folder}/{path}") for path, _, _ in new[start : start + step]}
 
     with ExitStack() as stack:
         threads = ThreadPoolExecutor(cores() if mean >= _THREADED_BYTES else 1)
         stack.callback(threads.shutdown, cancel_futures=True)
         for batch in threads.map(read, range(0, len(new), step)):
             hashes |= batch
-            _remember(known, [(os.fsencode(path), stamps[path], batch[path]) for path in batch])
+            _remember(database, [(os.fsencode(path), stamps[path], batch[path]) for path in batch])
             progress(f"hashed {len(hashes):,} of {len(files):,} files")
     return hashes
 
 
-def _of_file(path: str) -> str:
+def _hash_file(path: str) -> str:
     digest = _md5()
     with open(path, "rb", buffering=0) as file:
         while chunk := file.read(2**16):
@@ -148,20 +148,20 @@ def _of_file(path: str) -> str:
 
 def _open_database(memory: Path) -> sqlite3.Connection:
     memory.parent.mkdir(parents=True, exist_ok=True)
-    known = sqlite3.connect(memory, timeout=600)
+    database = sqlite3.connect(memory, timeout=600)
     try:
-        known.execute(
+        database.execute(
             "CREATE TABLE IF NOT EXISTS files (path PRIMARY KEY, stamp, md5) WITHOUT ROWID"
         )
     except sqlite3.DatabaseError as error:
-        known.close()
+        database.close()
         raise VSRError(f"{memory} cannot be used ({error}): delete it.") from error
-    return known
+    return database
 
 
-def _remember(known: sqlite3.Connection, rows: list[tuple[bytes, str, str]]) -> None:
-    with known:
-        known.executemany("REPLACE INTO files VALUES (?, ?, ?)", rows)
+def _remember(database: sqlite3.Connection, rows: list[tuple[bytes, str, str]]) -> None:
+    with database:
+        database.executemany("REPLACE INTO files VALUES (?, ?, ?)", rows)
 
 
 def _reporter(label: str) -> Callable[[str], None]:

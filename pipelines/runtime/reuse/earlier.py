@@ -25,6 +25,7 @@ from pipelines.runtime.reuse.key import Key
 from pipelines.runtime.reuse.run import Run, folder_of
 from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.support import settings
+from pipelines.support.console import status
 from pipelines.training.saved_network import RECORD, WEIGHTS, Record
 
 log = logging.getLogger(__name__)
@@ -183,7 +184,8 @@ def _usable(work: FinishedWork, found: Iterable[Found]) -> Iterable[Found]:
 
 def _announce(reused: int, clips: int) -> None:
     if reused:
-        log.info("reused %d of %d clips from earlier runs", reused, clips)
+        line = f"reused {reused} of {clips} clips from earlier runs"
+        log.info(status.attach(line, status.Status(reused=True)))
 
 
 def _locate(

@@ -19,6 +19,7 @@ from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.reuse import earlier
 from pipelines.runtime.reuse.key import Key
 from pipelines.support import settings
+from pipelines.support.console import status
 from pipelines.support.disk import atomic
 from pipelines.support.machine.cpu import all_threads
 
@@ -43,18 +44,20 @@ def shared(
         shapes: what the time depends on in the stage's inputs, as JSON values.
     """
     file = stage.root / ".vsr" / "timings" / f"{_key(stage, shapes).digest}.json"
-    known = None
+    shared = None
     with suppress(OSError, ValueError):
-        known = _Shared.model_validate_json(file.read_bytes())
-    if known and not (settings.FORCED.get() and stage.name in known.stages):
-        print(f"reused the timing of {known.stages[0]}, with the same network and frame size")
+        shared = _Shared.model_validate_json(file.read_bytes())
+    if shared and not (settings.FORCED.get() and stage.name in shared.stages):
+        status.say_reused(
+            f"reused the timing of {shared.stages[0]}, with the same network and frame size"
+        )
     else:
         cost, timing = measure()
-        known = _Shared(cost=cost, timing=timing, stages=[])
-    known.stages.append(stage.name)
+        shared = _Shared(cost=cost, timing=timing, stages=[])
+    shared.stages.append(stage.name)
     file.parent.mkdir(parents=True, exist_ok=True)
-    atomic.write(file, known.model_dump_json().encode())
-    return known.cost, known.timing
+    atomic.write(file, shared.model_dump_json().encode())
+    return shared.cost, shared.timing
 
 
 def _key(stage: Stage, shapes: Mapping[str, object]) -> Key:

@@ -1,8 +1,8 @@
 """The progress display of `vsr repro`: a live table on a terminal, plain lines elsewhere.
 
-Stages attach their progress as data to the lines that report it (`support/console/status.py`). The display
-shows the latest such line of each running stage, and a stage's final line as its result. All other
-lines are passed through.
+Stages attach data to the lines that report progress, reused work or an error
+(`support/console/status.py`). The display shows the latest progress line of each running stage, and
+a stage's final line as its result. All other lines are passed through.
 """
 
 from __future__ import annotations
@@ -30,9 +30,6 @@ SUMMARY_SECONDS = 60.0
 """Seconds between the summaries of `LineDisplay`."""
 CACHED = " is cached - skipping run"
 """DVC's message when it restores a stage from its run cache. Such a run is not timed."""
-_ERROR = "error: "
-_REUSED = "reused "
-"""How a stage begins the line that says that it took finished work instead of computing."""
 
 
 @dataclass
@@ -60,15 +57,18 @@ class RunningStage:
     error: str = ""
 
     def update(self, line: str, now: float) -> None:
-        """Record an output line, and the progress and remaining time that it reports, if any."""
+        """Record an output line, and the facts in its status if it has one."""
         text, reported = status.detach(line)
         self.last_line = text
-        self.is_progress = reported is not None and reported.done is not None
-        self.reused |= text.startswith(_REUSED)
-        if text.startswith(_ERROR):
-            self.error = text.removeprefix(_ERROR)
-        if reported is None or not self.is_progress:
+        self.is_progress = False
+        if reported is None:
             return
+        self.reused |= reported.reused
+        if reported.error is not None:
+            self.error = reported.error  # kept apart, because DVC prints more lines after it
+        if reported.done is None:
+            return
+        self.is_progress = True
         self.last_line = reported.summary or text
         self.progress = reported.done
         self.stepping = reported.stepping or self.stepping
@@ -148,6 +148,12 @@ class LineDisplay:
         with self._lock:
             self._print_last_line(stage)
             self._running[stage].update(line, self._clock())
+
+    def error(self, stage: str, reason: str) -> None:
+        """Record an error that `vsr repro` itself met for a stage, such as a failed download."""
+        self.line(stage, f"error: {reason}")
+        with self._lock:
+            self._running[stage].error = reason
 
     def end(self, stage: str, succeeded: bool) -> None:
         """Show that a stage has ended, and record its duration if it ran successfully."""

@@ -137,9 +137,10 @@ def repro(
         graph, todo, finished, reported, has_remote, missing = _select_stages(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
-        # Otherwise it is unknown which stages will run, and so need their weights.
-        known = not pull or remote.usable()
-        if skip_missing and known:
+        # With an unknown version of DVC, each stage is only pulled when its turn comes. It is then
+        # unknown which stages will run, and so need their weights.
+        todo_is_final = not pull or remote.usable()
+        if skip_missing and todo_is_final:
             missing |= {} if dry else _missing_weights(root, todo - downstream(graph, set(missing)))
             for reason in dict.fromkeys(missing.values()):
                 print(f"missing: {reason}.")
@@ -167,11 +168,11 @@ def repro(
         from pipelines.runtime.ray.cluster import preflight
 
         preflight()
-        if loaded and known:
+        if loaded and todo_is_final:
             data_checks.check(root, loaded, todo)
-        if known and not skip_missing and not _are_ready(root, todo):
+        if todo_is_final and not skip_missing and not _are_ready(root, todo):
             return False
-        if not known:
+        if not todo_is_final:
             remote_config.require_verification(root)
         if not pull and has_remote:
             print(
@@ -192,15 +193,15 @@ def repro(
         def reproduce(stage: str) -> int:
             # A stage before it may have run again, and given the bytes that the remote knows.
             try:
-                if pull and known and remote.pull(root, graph, [stage]):
+                if pull and todo_is_final and remote.pull(root, graph, [stage]):
                     shown.line(stage, f"Stage '{stage}'{CACHED}")
                     if upload:  # the outputs may have come from the local cache
                         upload(stage, ran=False)
                     return 0
             except VSRError as error:
-                shown.line(stage, f"error: {error}")
+                shown.error(stage, str(error))
                 return 1
-            status = _reproduce(root, environment, not known, lock, shown, stage)
+            status = _reproduce(root, environment, not todo_is_final, lock, shown, stage)
             unrecorded.settle(root, stage)
             if upload and not status:
                 upload(stage)

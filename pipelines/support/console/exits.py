@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from types import TracebackType
 
+from pipelines.support.console import status
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.system import POSIX
 
@@ -74,7 +75,10 @@ def _excepthook(
     try:
         with translate_errors():
             raise error.with_traceback(trace)
-    except SystemExit:
+    except SystemExit as ended:
+        if isinstance(ended.code, str):
+            status.listen_to_request()  # a stage that fails in its imports has not done so yet
+            ended.code = status.attach_errors(ended.code)
         raise
     except BaseException:
         sys.__excepthook__(kind, error, trace)

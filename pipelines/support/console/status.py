@@ -16,6 +16,7 @@ from pipelines.support import settings
 
 _MARK = "\x02"
 _ATTACHED = re.compile(f"{_MARK}[^\n]*")
+_ERROR = "error: "
 
 is_wanted = False
 """Whether this process attaches a status to its lines. Ray's workers take it from their driver."""
@@ -45,13 +46,26 @@ class Status:
 def listen_to_request() -> None:
     """Attach statuses from now on if `vsr repro` asks. Programs that this one starts attach none."""
     global is_wanted
-    is_wanted = settings.STATUS.get()
+    is_wanted |= settings.STATUS.get()  # a second call finds the variable removed
     os.environ.pop(settings.STATUS.name, None)
 
 
 def attach(line: str, status: Status) -> str:
     """Return the line to print: with its status if that `is_wanted`, otherwise as it is."""
     return f"{line}{_MARK}{json.dumps(asdict(status))}" if is_wanted else line
+
+
+def attach_errors(message: str) -> str:
+    """Return the message that ends a stage, with a status on each of its `error: …` lines.
+
+    A message about several faults has one such line for each. Other lines give details.
+    """
+    lines = []
+    for line in message.split("\n"):
+        if line.startswith(_ERROR):
+            line = attach(line, Status(error=line.removeprefix(_ERROR)))
+        lines.append(line)
+    return "\n".join(lines)
 
 
 def say_reused(line: str) -> None:

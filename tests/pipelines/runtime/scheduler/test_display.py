@@ -145,6 +145,7 @@ def test_plain_output_has_a_line_per_finished_stage_and_minute(tmp_path: Path) -
     ("lines", "reason"),
     [
         (["error: no disk. Log: a.log", "ERROR: exited with 1"], "no disk. Log: a.log"),
+        (["error: one\nerror: two\n  a detail", "ERROR: exited with 1"], "two"),
         (["step 5/600  loss 0.01234", "ERROR: exited with -9"], "ERROR: exited with -9"),
     ],
 )
@@ -152,10 +153,72 @@ def test_a_failure_keeps_its_error_or_else_its_last_line(tmp_path, lines, reason
     display = LineDisplay(GRAPH, {TRAIN, SCORE}, Times(tmp_path / "times.json"), 2, io.StringIO())
     for stage in TRAIN, SCORE:
         display.start(stage)
-        for line in lines:
+        for line in status.attach_errors("\n".join(lines)).splitlines():
             display.line(stage, line)
         display.end(stage, succeeded=stage == SCORE)
     assert display.failures == {TRAIN: reason}
+
+
+def test_an_error_of_the_scheduler_is_shown_as_that_of_a_stage(tmp_path):
+    out = io.StringIO()
+    display = LineDisplay(GRAPH, {TRAIN}, Times(tmp_path / "times.json"), 1, out)
+    display.start(TRAIN)
+    display.error(TRAIN, "the remote does not answer.")
+    display.end(TRAIN, succeeded=False)
+    assert display.failures == {TRAIN: "the remote does not answer."}
+    assert out.getvalue().startswith(f"[{TRAIN}] error: the remote does not answer.\n")
+
+
+def test_a_stage_that_reports_reuse_is_not_timed(tmp_path, capsys):
+    with logs.copy_output(tmp_path / "log"):
+        status.say_reused("took the finished training")
+    times, out = Times(tmp_path / "times.json"), io.StringIO()
+    display = LineDisplay(GRAPH, {TRAIN, SCORE}, times, 1, out)
+    for stage, line in (TRAIN, capsys.readouterr().out.rstrip()), (SCORE, "reused a buffer"):
+        display.start(stage)
+        display.line(stage, line)
+        display.line(stage, "finished")
+        display.end(stage, succeeded=True)
+    assert list(times.expected([TRAIN, SCORE])) == [SCORE]
+    assert out.getvalue().startswith(f"[{TRAIN}] took the finished training\n")
+    assert (tmp_path / "log").read_text() == "took the finished training\n"
+
+
+FAILING_STAGE = """
+from pipelines.support.console.exits import set_hooks
+from pipelines.support.errors import VSRError
+from stages.common import main
+
+def fail(error):
+    raise error
+
+set_hooks()
+"""
+LOG = "Log: .vsr/logs/failing.log"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("failure", "reason"),
+    [
+        ("fail(VSRError('in an import.'))", "in an import."),
+        ("main(lambda _: fail(VSRError('no disk.')), about='')", f"no disk. {LOG}"),
+        ("main(lambda _: fail(KeyError()), about='')", f"the stage failed unexpectedly. {LOG}"),
+    ],
+)
+def test_a_stage_reports_its_error_as_data(tmp_path, failure, reason):
+    for name in "params.yaml", "dvc.yaml":
+        (tmp_path / name).touch()
+    printed = subprocess.run(
+        [sys.executable, "-c", FAILING_STAGE + failure],
+        cwd=tmp_path,
+        env=_environment(VSR_STATUS="1", DVC_STAGE="failing"),
+        capture_output=True,
+        text=True,
+    )
+    text, reported = status.detach(printed.stderr.splitlines()[0])
+    assert (printed.returncode, text) == (1, f"error: {reason}")
+    assert reported == status.Status(error=reason)
 
 
 def test_the_first_of_a_kind_tells_how_long_the_others_take(tmp_path: Path) -> None:
@@ -306,7 +369,7 @@ def test_the_summary_has_stages_methods_and_time(tmp_path: Path) -> None:
 
 ONE = "stages: {make: {cmd: 'python work.py', deps: [work.py], outs: [made]}}\n"
 WORK = """
-from pipelines.support import status
+from pipelines.support.console import status
 status.listen_to_request()
 facts = status.Status(1.0, summary="2/2 clips, 40 frames, 10.0 frames/s")
 print(status.attach("make: 2/2 clips, 40 frames, 4 s", facts))

@@ -112,11 +112,11 @@ def test_the_checksum_is_that_of_dvc_and_reads_each_file_once(tmp_path, monkeypa
     from dvc_data.hashfile.db import HashFileDB
     from dvc_objects.fs.local import localfs
 
-    folder, read, plain = tmp_path / "clips", [], folder_hash._of_file
+    folder, read, plain = tmp_path / "clips", [], folder_hash._hash_file
     for name in "a/1.png", "a/2.png", "a b/é.png", "a.txt", "z/y/1.png":
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(name)
-    monkeypatch.setattr(folder_hash, "_of_file", lambda path: read.append(path) or plain(path))
+    monkeypatch.setattr(folder_hash, "_hash_file", lambda path: read.append(path) or plain(path))
 
     def checksum():
         ours = folder_hash.folder_hash(folder, tmp_path / "memory", "clips")

@@ -105,15 +105,18 @@ def run_here(
             # A worker's error fails one clip; the sink's `OSError` (a full disk) ends the stage.
             raise VSRError(reason(error, traceback.format_exc())) from error
 
-    frames = sum(lengths[clip] for clip in jobs) if lengths else None
+    def run_in_thread(job: Job) -> list[Result]:
+        return list(factory()(job))
+
+    frames = None
+    if lengths:
+        frames = sum(lengths[clip] for clip in jobs)
     with one_thread(), ExitStack() as stack, Progress(label, len(jobs), frames) as progress:
         if ahead and share > 1 and not settings.IN_PROCESS.get():
             threads = ThreadPoolExecutor(share)
             stack.callback(threads.shutdown, cancel_futures=True)
-            futures |= {
-                clip: threads.submit(lambda job: list(factory()(job)), job)
-                for clip, job in jobs.items()
-            }
+            for clip, job in jobs.items():
+                futures[clip] = threads.submit(run_in_thread, job)
         for clip in jobs:
             count = ClipCount(progress, (lengths or {}).get(clip))
             received = 0

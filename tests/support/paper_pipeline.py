@@ -186,7 +186,7 @@ class PaperPipeline:
             content = {}
         return self._contents.add(json.dumps(content).encode())
 
-    def guide(self, path):
+    def prior_and_prompt(self, path):
         return None, ""
 
     def source_of(self, stage):

@@ -103,11 +103,10 @@ def modules_of_profile(profile: Profile) -> frozenset[str]:
 
 def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
     """The source files of these modules and of the project modules they use, by module name."""
-    return dict(
-        sorted(
-            {item for module in modules for item in follow(module, code, WITHOUT_EFFECT).items()}
-        )
-    )
+    files: dict[str, Path] = {}
+    for module in modules:
+        files |= follow(module, code, WITHOUT_EFFECT)
+    return dict(sorted(files.items()))
 
 
 def of_network(name: str, code: Path, own: Path | None = None) -> dict[str, Path]:
@@ -131,16 +130,15 @@ def of_stage(name: str, code: Path) -> dict[str, Path]:
     """
     modules = follow(f"stages.{name}", code, {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})})
     modules.pop("stages", None)  # only starts the stage
-    modules |= follow(
-        "pipelines.support.machine.numerics", code, WITHOUT_EFFECT
-    )  # the runtime applies it
+    # These settings change results, but the runtime applies them, and its imports are not followed.
+    modules |= follow("pipelines.support.machine.numerics", code, WITHOUT_EFFECT)
     packages = {
         module: file.parent for module, file in modules.items() if file.name == "__init__.py"
     }
-    data = {
-        f"{package}.{file.name}": file
-        for package, folder in packages.items()
-        for file in folder.iterdir()
-        if file.is_file() and file.suffix not in (".py", ".pyc") and not file.name.startswith(".")
-    }
+    data = {}
+    for package, folder in packages.items():
+        for file in folder.iterdir():
+            is_code = file.suffix in (".py", ".pyc")
+            if file.is_file() and not is_code and not file.name.startswith("."):
+                data[f"{package}.{file.name}"] = file
     return dict(sorted({**modules, **data}.items()))

@@ -105,25 +105,25 @@ def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, 
     if path == PARALLAX:
         return _hash_files(code_deps.of_parallax(checkout.CODE), root)
     if path.parent == NETWORKS:
-        return _of_network(name, root, loaded)
+        return _fingerprint_network(name, root, loaded)
     if path.parent == STAGES and "@" not in name:
-        return _of_stage(name, root)
+        return _fingerprint_stage(name, root)
     if loaded is None:
         raise FileNotFoundError(f"{root} has no recipes")
     if path.parent == STAGES:
         stage, _, entry = name.partition("@")
-        compute = _of_scoring if stage == "score" else _of_measuring
+        compute = _fingerprint_scoring if stage == "score" else _fingerprint_measuring
         return compute(entry, root, loaded)
     if path.parent == RECIPES:
         steps = _entry({params.GIVEN: [], params.RENDERED: [], **loaded.recipes}, name)
         modules = code_deps.modules_of_recipe(steps)
-        return _of_modules(modules, root) | of_own_code.inside(steps, root)
+        return _fingerprint_modules(modules, root) | of_own_code.inside(steps, root)
     if path.parent == PROFILES:
         method, _, profile = name.partition(".")
-        return _of_profile(method, _entry(_entry(loaded.methods, method), profile), root)
+        return _fingerprint_profile(method, _entry(_entry(loaded.methods, method), profile), root)
     if path.parent == PRIORS:
         return of_own_code.inside(_entry(loaded.priors, name), root)
-    return _of_start(_entry(loaded.starts, name), root, loaded)
+    return _fingerprint_start(_entry(loaded.starts, name), root, loaded)
 
 
 def _entry(entries: Mapping[str, T], name: str) -> T:
@@ -132,35 +132,35 @@ def _entry(entries: Mapping[str, T], name: str) -> T:
     return entries[name]
 
 
-def _of_stage(name: str, root: Path) -> dict[str, str]:
+def _fingerprint_stage(name: str, root: Path) -> dict[str, str]:
     return _hash_cached(name, root, lambda: code_deps.of_stage(name, checkout.CODE))
 
 
-def _of_modules(modules: frozenset[str], root: Path) -> dict[str, str]:
+def _fingerprint_modules(modules: frozenset[str], root: Path) -> dict[str, str]:
     return _hash_cached(modules, root, lambda: code_deps.of_modules(modules, checkout.CODE))
 
 
-def _of_scoring(corpus: str, root: Path, loaded: params.Params) -> dict[str, str]:
+def _fingerprint_scoring(corpus: str, root: Path, loaded: params.Params) -> dict[str, str]:
     """The fingerprint of `score`, with one entry for each of the user's metrics on a corpus."""
-    fingerprint = _of_stage("score", root)
+    fingerprint = _fingerprint_stage("score", root)
     for name in sorted(loaded.metrics.keys() & _entry(loaded.tests.corpora, corpus).metrics):
         fingerprint[METRIC + name] = of_own_code.of_metric(loaded.metrics[name], root)
     return fingerprint
 
 
-def _of_measuring(name: str, root: Path, loaded: params.Params) -> dict[str, str]:
+def _fingerprint_measuring(name: str, root: Path, loaded: params.Params) -> dict[str, str]:
     """The fingerprint of `measure`, with a user's prior, whose time is part of a method's cost."""
     prior = _entry(loaded.own_priors, name)
-    fingerprint = _of_stage("measure", root) | of_own_code.inside(prior, root)
+    fingerprint = _fingerprint_stage("measure", root) | of_own_code.inside(prior, root)
     return fingerprint | {"params.yaml": prior.model_dump_json()}
 
 
-def _of_profile(method: str, profile: params.Profile, root: Path) -> dict[str, str]:
+def _fingerprint_profile(method: str, profile: params.Profile, root: Path) -> dict[str, str]:
     """The degradation steps and the user's code of a profile, and what DVC does not track of it.
 
     That is a training recipe that may inherit keys, and the files that a user's options name.
     """
-    fingerprint = _of_modules(code_deps.modules_of_profile(profile), root)
+    fingerprint = _fingerprint_modules(code_deps.modules_of_profile(profile), root)
     if not _is_ours(method):
         fingerprint |= named_files.of_options(profile.options, root)
     fingerprint |= named_files.of_listed(profile.files or (), root)
@@ -172,7 +172,7 @@ def _of_profile(method: str, profile: params.Profile, root: Path) -> dict[str, s
     return fingerprint | of_own_code.inside(profile, root)
 
 
-def _of_start(start: params.Start, root: Path, loaded: params.Params) -> dict[str, str]:
+def _fingerprint_start(start: params.Start, root: Path, loaded: params.Params) -> dict[str, str]:
     """The user's code in a start, and the network of its profile, which DVC does not track."""
     fingerprint = of_own_code.inside(start, root)
     options = start.options
@@ -187,7 +187,7 @@ def _of_start(start: params.Start, root: Path, loaded: params.Params) -> dict[st
     return fingerprint
 
 
-def _of_network(name: str, root: Path, loaded: params.Params | None) -> dict[str, str]:
+def _fingerprint_network(name: str, root: Path, loaded: params.Params | None) -> dict[str, str]:
     """The fingerprint of one of our networks, of a registered one, or of a class in a profile."""
     own = root / checkout.NETWORKS
     profiles = list(loaded.methods.get(name, {}).values()) if loaded else []
@@ -195,7 +195,7 @@ def _of_network(name: str, root: Path, loaded: params.Params | None) -> dict[str
     if first and first.network and not _has_file(name, root):
         key = first.network.class_
         sources = of_own_code.sources_of(key, root)
-        fingerprint = _of_network("backbones.adapter", root, None)
+        fingerprint = _fingerprint_network("backbones.adapter", root, None)
         # DVC tracks only a profile's own keys, but it may use the `network` of the first.
         fingerprint[_METHODS] = first.model_dump_json(include={"network"})
         fingerprint |= of_own_code.of_class(key, root)

@@ -45,12 +45,13 @@ def snapshot() -> Iterator[None]:
 
 def once(function: Callable[..., T], *arguments: object) -> T:
     """Call a function, or return its earlier result for these arguments within a `snapshot`."""
-    if (known := _snapshot.get()) is None:
+    results = _snapshot.get()
+    if results is None:
         return function(*arguments)
     key = function, *arguments
-    if key not in known:
-        known[key] = function(*arguments)
-    return cast(T, known[key])
+    if key not in results:
+        results[key] = function(*arguments)
+    return cast(T, results[key])
 
 
 def follow(
@@ -117,17 +118,15 @@ def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
     top, *rest = module.split(".")
     if top not in PACKAGES:
         return None
-    folders = [f"{root}/{top}", *([str(own)] if own and top == "models" else [])]
-    paths = ["/".join((folder, *rest)) for folder in folders]
-    return next(
-        (
-            Path(file)
-            for path in paths
-            for file in (f"{path}.py", f"{path}/__init__.py")
-            if os.path.isfile(file)
-        ),
-        None,
-    )
+    folders = [f"{root}/{top}"]
+    if own and top == "models":
+        folders.append(str(own))
+    for folder in folders:
+        path = "/".join((folder, *rest))
+        for file in (f"{path}.py", f"{path}/__init__.py"):
+            if os.path.isfile(file):
+                return Path(file)
+    return None
 
 
 def with_packages(module: str) -> Iterator[str]:

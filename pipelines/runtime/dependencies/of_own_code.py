@@ -32,8 +32,8 @@ def inside(owner: object, root: Path) -> dict[str, str]:
     fingerprint: dict[str, str] = {}
     for entry in entries_in(owner):
         with suppress(VSRError):
-            fingerprint |= _of_sources(entry.code, root)
-        fingerprint |= _of_data(entry, root)
+            fingerprint |= _source_entries(entry.code, root)
+        fingerprint |= _data_file_entries(entry, root)
     return fingerprint
 
 
@@ -42,7 +42,7 @@ def of_metric(metric: OwnMetric, root: Path) -> str:
     settings = metric.model_dump(mode="json")
     ordered = {key: settings[key] for key in _METRIC_KEYS}
     text = TypeAdapter(dict[str, Any]).dump_json(ordered)
-    entries = of_class(metric.code, root) | _of_data(metric, root)
+    entries = of_class(metric.code, root) | _data_file_entries(metric, root)
     return hashlib.sha256(text + f"{json.dumps(entries, indent=0)}\n".encode()).hexdigest()
 
 
@@ -76,7 +76,7 @@ def sources_of(reference: str, root: Path) -> list[Path]:
     return []
 
 
-def _of_sources(reference: str, root: Path) -> dict[str, str]:
+def _source_entries(reference: str, root: Path) -> dict[str, str]:
     place, _ = user_code.split(reference)
     file = user_code.file_of(place, root)
     if file is None:
@@ -94,7 +94,7 @@ def _of_sources(reference: str, root: Path) -> dict[str, str]:
     return fingerprint | named_files.of_code(sources.values(), root)
 
 
-def _of_data(entry: OwnCode, root: Path) -> dict[str, str]:
+def _data_file_entries(entry: OwnCode, root: Path) -> dict[str, str]:
     """The entries for the files that a piece of code reads by its options, or was seen to read."""
     key = observed.key(entry.code, entry.options)
     return {

@@ -44,11 +44,14 @@ def read(code: bytes, module: str, is_package: bool) -> Syntax:
         SyntaxError: the source is not valid Python.
     """
     tree = ast.parse(code)
-    bound = list(_bindings(tree, module if is_package else module.rpartition(".")[0]))
-    imports = {name for _, _, names in bound for name in names}
+    package = module if is_package else module.rpartition(".")[0]
+    bound = list(_bindings(tree, package))
     chains = set(_chains(tree))
+    imports: set[str] = set()
     uses = set()
-    for alias, target, _ in bound:
+    for alias, target, names in bound:
+        imports.update(names)
+        # The attributes that the code reads from this import: `b.c` for `alias.b.c`.
         tails = [chain[1:] for chain in chains if chain[0] == alias] or [()]
         uses |= {".".join((target, *tail, ALL)) for tail in tails}
     statements = [statement for statement in tree.body if not _is_prose(statement)]
@@ -60,12 +63,10 @@ def read(code: bytes, module: str, is_package: bool) -> Syntax:
         and all(alias != ALL for alias, _, _ in bound)
     )
     digest = hashlib.sha256(_canonical(tree).encode()).hexdigest() if statements else ""
-    return Syntax(
-        digest,
-        sorted(imports),
-        sorted(uses),
-        {alias: target for alias, target, _ in bound} if only_exports else None,
-    )
+    exports = None
+    if only_exports:
+        exports = {alias: target for alias, target, _ in bound}
+    return Syntax(digest, sorted(imports), sorted(uses), exports)
 
 
 def _bindings(tree: ast.AST, package: str) -> Iterator[tuple[str, str, list[str]]]:

@@ -35,6 +35,7 @@ class Definitions:
         self._outputs_of_group = cache(self._list_outputs)
         try:
             pipeline = self._read_yaml(str(lockfile.GRAPH))
+            # DVC gets the given `graph` instead of the one that the file on disk has.
             variables = [
                 {"graph": graph} if each == f"{CELLS}:graph" else each
                 for each in pipeline.get("vars", [])
@@ -58,12 +59,9 @@ class Definitions:
             values = self._read_params(definition.get("params", []))
         except (DvcException, KeyError, TypeError, FileNotFoundError):
             return None
-        return {
-            "cmd": definition["cmd"],
-            "params": values,
-            "deps": [lockfile.item(path, "") for path in definition.get("deps", [])],
-            "outs": [lockfile.item(path, "") for path in _output_paths(definition)],
-        }
+        deps = [lockfile.item(path, "") for path in definition.get("deps", [])]
+        outs = [lockfile.item(path, "") for path in _output_paths(definition)]
+        return {"cmd": definition["cmd"], "params": values, "deps": deps, "outs": outs}
 
     def maker(self, path: str) -> str | None:
         """The stage that has the output `path`; None if no stage has."""

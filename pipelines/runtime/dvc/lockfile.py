@@ -67,11 +67,9 @@ def hashes(entry: Entry, kind: str) -> dict[str, str]:
 def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
     """Yield each param that a dvc.lock entry records, as (file, path of keys, value)."""
     recorded: Mapping[str, Mapping[str, object]] = entry.get("params", {})
-    return (
-        (file, key.split("."), value)
-        for file, of_file in recorded.items()
-        for key, value in of_file.items()
-    )
+    for file, params in recorded.items():
+        for key, value in params.items():
+            yield file, key.split("."), value
 
 
 def item(path: str, md5: str) -> dict[str, object]:

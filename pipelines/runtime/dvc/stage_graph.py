@@ -90,20 +90,22 @@ class StageGraph:
         }
 
     def _find_missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
-        outputs = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
-        output_parents = {folder for path in outputs for folder in path.parents}
+        """Yield (stage, path) for each local input that does not exist and that no stage writes."""
+        outputs: set[Path] = set()
+        for stage in self._stages.values():
+            outputs.update(Path(out.fs_path) for out in stage.outs)
+        output_parents: set[Path] = set()
+        for output in outputs:
+            output_parents.update(output.parents)
         for name in sorted(names, key=lambda name: (StageName(name).group != "ingest", name)):
             if footage := self._missing_footage(name):
                 yield name, footage
             for needed in self._stages[name].deps:
                 path = Path(needed.fs_path)
-                local = needed.protocol == "local"
-                if (
-                    local
-                    and path not in output_parents
-                    and outputs.isdisjoint((path, *path.parents))
-                    and not path.exists()
-                ):
+                contains_output = path in output_parents
+                is_in_output = not outputs.isdisjoint((path, *path.parents))
+                will_be_written = contains_output or is_in_output
+                if needed.protocol == "local" and not will_be_written and not path.exists():
                     yield name, str(needed.def_path)
 
     def _missing_footage(self, name: str) -> str | None:

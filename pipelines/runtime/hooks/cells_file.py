@@ -156,7 +156,10 @@ def _graph(root: Path, loaded: Params, selection: Selection) -> dict[str, dict[s
         )
     for method, corpus in selection.measured:
         stage = loaded.stage("measure", method, corpus)
-        options, code = _scales(loaded, method, corpus), fingerprints.measuring(loaded, method)
+        options, code = (
+            _scales_option(loaded, method, corpus),
+            fingerprints.measuring(loaded, method),
+        )
         add(stage, method=method, corpus=corpus, options=options, code=code)
     return graph
 
@@ -171,21 +174,21 @@ def _check_has_prior_stage(root: Path, prior: str) -> None:
         )
 
 
-def _scales(loaded: Params, method: str, corpus: str) -> str:
+def _scales_option(loaded: Params, method: str, corpus: str) -> str:
     """The option that tells `measure` the scales at which suites and claims show a method."""
     if loaded.cells != "named":
         return ""
     from pipelines.degradations.draw import scale_of
 
-    scales = {
-        scale_of(loaded.recipes[name])
-        for suite in (*loaded.suites.values(), *map(loaded.suite_of, loaded.claims))
-        if method in suite.methods and corpus in suite.corpora
-        for name in suite.degradations
-        if name in loaded.recipes
-    }
-    even = sorted(height for height, width in scales if height == width)
-    return "" if even in ([], [_USUAL_SCALE]) else f" --scales {','.join(map(str, even))}"
+    degradations: list[str] = []
+    for suite in (*loaded.suites.values(), *map(loaded.suite_of, loaded.claims)):
+        if method in suite.methods and corpus in suite.corpora:
+            degradations += suite.degradations
+    scales = {scale_of(loaded.recipes[name]) for name in degradations if name in loaded.recipes}
+    uniform = sorted(height for height, width in scales if height == width)
+    if uniform in ([], [_USUAL_SCALE]):
+        return ""
+    return f" --scales {','.join(map(str, uniform))}"
 
 
 def _text(value: object, depth: int = 0) -> str:

@@ -66,7 +66,7 @@ def checksums(root: Path, loaded: Params, corpora: Iterable[str]) -> dict[str, s
         if name not in folders or not (folder := (root / folders[name]).resolve()).is_dir():
             continue
         if folder not in by_folder:
-            by_folder[folder] = folder_hash(folder, _memory(root, folder), f"{STAGE} {name}")
+            by_folder[folder] = folder_hash(folder, _database_path(root, folder), f"{STAGE} {name}")
         found[name] = by_folder[folder]
         if getattr(loaded.corpora[name], "listed_in", None):  # the list may lie outside the folder
             from pipelines.clips.corpora import selection  # it imports OpenCV
@@ -80,10 +80,10 @@ def checksums(root: Path, loaded: Params, corpora: Iterable[str]) -> dict[str, s
 def file_checksums(root: Path, folder: Path) -> dict[str, str]:
     """The MD5 of each file of a folder of footage, by its relative path. Raises like `record`."""
     folder = folder.resolve()
-    return file_hashes(folder, _memory(root, folder), f"{STAGE} {folder.name}")
+    return file_hashes(folder, _database_path(root, folder), f"{STAGE} {folder.name}")
 
 
-def _memory(root: Path, folder: Path) -> Path:
+def _database_path(root: Path, folder: Path) -> Path:
     """The file that remembers the checksums of a folder's files."""
     return experiments.original(root) / ".vsr" / "sources" / digests.of_text(ascii(folder))
 
@@ -101,15 +101,14 @@ def _comes_from_dvc(root: Path, folder: Path) -> bool:
     if not folder.is_relative_to(root):
         return False
     places = [path for path in (folder, *folder.parents) if path.is_relative_to(root)]
-    return (
-        any(os.path.isfile(f"{path}.dvc") for path in places)
-        or any(folder.glob("?*.dvc"))
-        or any(
-            f"{folder}/".startswith(out) or out.startswith(f"{folder}/")
-            for place in places
-            for out in _outputs(place)
-        )
-    )
+    # `dvc add` leaves a `.dvc` file beside what it adds.
+    if any(os.path.isfile(f"{path}.dvc") for path in places) or any(folder.glob("?*.dvc")):
+        return True
+    for place in places:
+        for out in _outputs(place):
+            if f"{folder}/".startswith(out) or out.startswith(f"{folder}/"):
+                return True
+    return False
 
 
 def _outputs(folder: Path) -> Iterator[str]:

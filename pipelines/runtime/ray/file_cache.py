@@ -28,7 +28,7 @@ _MAX_HELD = 16
 It may not have opened all of their files yet. An open file survives its removal.
 """
 _DISCARDED = ".discarded"
-_held: deque[int] = deque()
+_locked_entries: deque[int] = deque()
 """File descriptors of the held entries, each with a shared lock."""
 
 CHUNK_BYTES = 8 * 2**20
@@ -189,9 +189,9 @@ def _hold(entry: Path) -> bool:
     except FileNotFoundError:
         return False
     fcntl.flock(folder, fcntl.LOCK_SH)
-    _held.append(folder)
-    while len(_held) > _MAX_HELD:
-        os.close(_held.popleft())
+    _locked_entries.append(folder)
+    while len(_locked_entries) > _MAX_HELD:
+        os.close(_locked_entries.popleft())
     if not entry.is_dir():  # discarded before it was locked
         return False
     os.utime(entry)

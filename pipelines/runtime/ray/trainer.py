@@ -349,6 +349,7 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
     frozen = partial(task.learners[0].frozen_weights, schedule.iterations)
     checkpoints = Checkpoints(checkpoint, frozen)
     state = newest(checkpoint, say if rank == 0 else _ignore, frozen())
+    # A trial on a cluster stops once at a checkpoint, to show that the training can resume.
     stops = bool(config["ledger"] and driver.node and state is None)
 
     def save_checkpoint(step: int, state: State) -> None:
@@ -365,6 +366,7 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
         say(f"resuming at step {state['step']}/{schedule.iterations}")
     # Reserved here, because the driver's reservations could take the GPUs meant for these workers.
     lacking_gpus = workers.count - world if config["grows"] and rank == 0 else 0
+    checkpoint_at = 0 if stops else config["checkpoint_at"]
     with gpus.reserve_gpus(lacking_gpus) as reserved:
         fit(
             task,
@@ -378,7 +380,7 @@ def _train(config: _Config, rank: int, world: int, device: torch.device | str) -
             on_log=log_step if rank == 0 else None,
             on_validate=validated,
             on_checkpoint=save_checkpoint if rank == 0 else None,
-            checkpoint_at=0 if stops else config["checkpoint_at"],
+            checkpoint_at=checkpoint_at,
             checkpoint_every=config["checkpoint_every"],
         )
     if rank == 0:

@@ -136,7 +136,7 @@ class Contents:
             self._clips[store] = None if manifest is None else _parse_manifest(manifest)
         return self._clips[store]
 
-    def guide(self, md5: str) -> Guide | None:
+    def read_guide(self, md5: str) -> Guide | None:
         """The prior's clips and the prompt that a guide names; None if it is not available."""
         if md5 not in self._guides:
             written = self._parse(md5)

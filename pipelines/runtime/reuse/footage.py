@@ -58,8 +58,10 @@ def identify_ingested(
     root: Path, corpus: params.Corpus, hr: Sequence[SourceClip], lr: Sequence[SourceClip]
 ) -> Listing:
     """`identify` a corpus's HR clips and its rendered LR clips."""
-    alone = {"data/hr": [(clip,) for clip in hr], "data/lr": [(clip,) for clip in lr]}
-    return identify(root, corpus, alone)
+    # Each ingested clip is made from a single source clip.
+    hr_sources = [(clip,) for clip in hr]
+    lr_sources = [(clip,) for clip in lr]
+    return identify(root, corpus, {"data/hr": hr_sources, "data/lr": lr_sources})
 
 
 def identify(

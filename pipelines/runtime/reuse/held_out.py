@@ -105,11 +105,11 @@ def choose(corpus: Footage, drawn: Mapping[str, Split], choices: Iterable[Choice
 
 def _choice_in(splits: Mapping[str, Split], corpus: Footage) -> Choice:
     """The choice that gave a corpus's clips these splits."""
-    held = {}
+    held_out = {}
     for clip, split in splits.items():
         if split != corpus.split and clip not in corpus.splits:
-            held[clip] = split
-    return Choice(clips=held, hold_out=corpus.hold_out or {})
+            held_out[clip] = split
+    return Choice(clips=held_out, hold_out=corpus.hold_out or {})
 
 
 def list_clips(root: Path, name: str, corpus: Corpus) -> tuple[list[SourceClip], list[SourceClip]]:

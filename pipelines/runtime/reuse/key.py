@@ -135,7 +135,7 @@ class Keys:
         if role in _STORES:
             return {role: self._store(run, role, md5)}
         if role == "data/guides" and not run.kind.startswith("externals."):
-            guide = self.contents.guide(md5)
+            guide = self.contents.read_guide(md5)
             if guide is None:
                 return {PRIOR: md5, PROMPT: md5}
             return {PRIOR: _read_by(run, guide.prior), PROMPT: guide.prompt}

@@ -26,7 +26,7 @@ def find(root: Path, method: str, reference: str | None) -> dict[str, object]:
     # Whatever is wrong with the file is reported by the stage that imports it.
     with suppress(VSRError, OSError, SyntaxError, ValueError):
         if reference is None:
-            return _of_registered_network(root, method)
+            return _defaults_of_registered_network(root, method)
         place, name = user_code.split(reference)
         if file := user_code.file_of(place, root):
             for definition in _definitions(file):
@@ -35,7 +35,7 @@ def find(root: Path, method: str, reference: str | None) -> dict[str, object]:
     return {}
 
 
-def _of_registered_network(root: Path, method: str) -> dict[str, object]:
+def _defaults_of_registered_network(root: Path, method: str) -> dict[str, object]:
     file = root / checkout.NETWORKS / f"{method}.py"
     if not file.is_file():
         file = checkout.CODE / "models" / f"{method}.py"

@@ -74,14 +74,14 @@ def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDef
         return {"command": run.command, **_flatten(run.params)}
     settings: Settings = {}
     for key, value in run.params.get("params.yaml", {}).items():
-        settings |= _of_params(key, value, run)
+        settings |= _settings_of_params(key, value, run)
     for name, steps in run.params.get(_DEGRADATIONS, {}).items():
         settings["steps"] = _canonical(params.Recipe, steps)
         settings["name"] = name  # it seeds the random draws
     for key, profile in run.params.get(METHODS, {}).items():
         method = key.partition(".")[0]
         # The profile comes first, so that an experiment's seed replaces its own.
-        settings = _of_profile(method, {**profile}, inherited, option_defaults) | settings
+        settings = _settings_of_profile(method, {**profile}, inherited, option_defaults) | settings
     for option in ("frames", "scales"):
         if value := run.option(option):
             settings[option] = value
@@ -99,7 +99,7 @@ def tested_split(run: Run) -> str | None:
     return run.option("split")
 
 
-def _of_params(key: str, value: Any, run: Run) -> Settings:
+def _settings_of_params(key: str, value: Any, run: Run) -> Settings:
     """The settings in one value of params.yaml, whose dotted `key` is like `priors.raft`."""
     section, *path = key.split(".")
     if section == "experiments" and value.get("seed") is not None:
@@ -126,7 +126,7 @@ def _external_applies(external: Mapping[str, Any], run: Run) -> bool:
     return run.kind == "externals.measure" or external.get("degradation") in (None, degradation)
 
 
-def _of_profile(
+def _settings_of_profile(
     method: str,
     profile: dict[str, Any],
     inherited: Mapping[str, Any],

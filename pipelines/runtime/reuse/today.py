@@ -48,7 +48,7 @@ class Files(Protocol):
     def hash_of(self, path: str) -> str | None:
         """Today's hash of a dependency without a `maker`; None if this machine cannot tell."""
 
-    def guide(self, path: str) -> tuple[str | None, str]:
+    def prior_and_prompt(self, path: str) -> tuple[str | None, str]:
         """The path of the prior that a guide names, if any, and its prompt."""
 
     def source_of(self, stage: str) -> str:
@@ -100,7 +100,7 @@ class Today:
     def _hash(self, path: str, recorded: str | None) -> str:
         """The hash that a dependency will have, given the one that dvc.lock has `recorded`."""
         if path.startswith(guides.FOLDER):
-            prior, prompt = self.files.guide(path)
+            prior, prompt = self.files.prior_and_prompt(path)
             if prior and (maker := self.files.maker(prior)):
                 store = self._outputs(maker)[prior]
                 return self._hash_of_guide(path, prior, store, prompt, recorded)
@@ -262,7 +262,7 @@ class Today:
     def _maker_of_input(self, path: str, role: str) -> str | None:
         if role != PRIOR:
             return self.files.maker(path)
-        prior, _ = self.files.guide(path)
+        prior, _ = self.files.prior_and_prompt(path)
         return self.files.maker(prior) if prior else None
 
     def _may_give_earlier_bytes(self, stage: str) -> bool:

@@ -111,7 +111,7 @@ class Workspace:
             return None
         return self._definitions.maker(path)
 
-    def guide(self, path: str) -> tuple[str | None, str]:
+    def prior_and_prompt(self, path: str) -> tuple[str | None, str]:
         method, *pair = guides.cell_of(path)
         if method in self._loaded.externals:
             return None, ""

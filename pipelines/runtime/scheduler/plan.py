@@ -64,10 +64,9 @@ class Times:
         kinds: dict[str, list[str]] = {}
         for stage in self._seconds:
             kinds.setdefault(kind(stage), []).append(stage)
-        medians = {
-            name: statistics.median(self._seconds[stage] for stage in earlier)
-            for name, earlier in kinds.items()
-        }
+        medians: dict[str, float] = {}
+        for name, timed in kinds.items():
+            medians[name] = statistics.median(self._seconds[stage] for stage in timed)
 
         def estimate(stage: str) -> float:
             if stage in self.reused:
@@ -118,12 +117,10 @@ def format_duration(seconds: float) -> str:
     """A rounded duration such as `40 s`, `25 min` or `1 h 10 min`."""
     if seconds < 60:
         return f"{seconds:.0f} s"
-    minutes = round(seconds / 60)
-    return (
-        f"{minutes} min"
-        if minutes < 60
-        else f"{minutes // 60} h" + (f" {minutes % 60} min" if minutes % 60 else "")
-    )
+    hours, minutes = divmod(round(seconds / 60), 60)
+    if not hours:
+        return f"{minutes} min"
+    return f"{hours} h {minutes} min" if minutes else f"{hours} h"
 
 
 def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:

@@ -33,28 +33,23 @@ MISSING = "--missing"
 
 def all_stages(loaded: Params) -> list[str]:
     """Stage names that cover everything `check` verifies, with one score stage per test corpus."""
-    maps: tuple[Iterable[str], ...] = (
-        loaded.masks,
-        loaded.flows,
-        loaded.starts,
-        loaded.baselines,
-        loaded.experiments,
-    )
-    scores = [
-        loaded.stage("score", method, corpus)
-        for corpus in loaded.tests.corpora
-        for method in list(loaded.tested)[:1]
-    ]
-    degrades = [
-        f"degrade@{corpus}-{name}"
-        for corpus in list(loaded.corpora)[:1]
-        for name in loaded.degradations
-    ]
-    others = [
-        f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries
-    ]
+    entries: dict[str, Iterable[str]] = {
+        "masks": loaded.masks,
+        "flows": loaded.flows,
+        "start": loaded.starts,
+        "adopt": loaded.baselines,
+        "train": loaded.experiments,
+    }
+    stages = []
+    for group, names in entries.items():
+        stages += [f"{group}@{name}" for name in names]
+    # The check of `score` ignores the method, and that of `degrade` the corpus, so one is enough.
+    for method in list(loaded.tested)[:1]:
+        stages += [loaded.stage("score", method, corpus) for corpus in loaded.tests.corpora]
+    for corpus in list(loaded.corpora)[:1]:
+        stages += [f"degrade@{corpus}-{name}" for name in loaded.degradations]
     own_priors = [stage for stage in select(loaded).stores if kind(stage) == "prior"]
-    return others + scores + degrades + own_priors
+    return stages + own_priors
 
 
 def check(loaded: Params, stages: Iterable[str]) -> None:
@@ -65,7 +60,7 @@ def check(loaded: Params, stages: Iterable[str]) -> None:
     Raises:
         VSRError: some stages cannot run; the message has one sentence per cause.
     """
-    _raise(_faults(loaded, stages))
+    _raise_faults(_faults(loaded, stages))
 
 
 def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
@@ -78,12 +73,13 @@ def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
     lacking = {
         entry: error for entry, error in faults.items() if isinstance(error, weights.Missing)
     }
-    _raise({entry: error for entry, error in faults.items() if entry not in lacking})
-    return {
-        stage: f"{entry[1]} {lacking[entry].brief}"
-        for stage in stages
-        if (entry := _entry(loaded, stage)) in lacking
-    }
+    _raise_faults({entry: error for entry, error in faults.items() if entry not in lacking})
+    reasons = {}
+    for stage in stages:
+        section, name = _entry(loaded, stage)
+        if (section, name) in lacking:
+            reasons[stage] = f"{name} {lacking[section, name].brief}"
+    return reasons
 
 
 def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRError]:
@@ -98,11 +94,14 @@ def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRE
     return faults
 
 
-def _raise(faults: Mapping[tuple[str, str], VSRError]) -> None:
-    messages = [
-        str(error) if group == "experiments" else f"params.yaml: {group}.{name}: {error}"
-        for (group, name), error in faults.items()
-    ]
+def _raise_faults(faults: Mapping[tuple[str, str], VSRError]) -> None:
+    """Raise one `VSRError` with a line for each of the `faults`, if there are any."""
+    messages = []
+    for (group, name), error in faults.items():
+        if group == "experiments":  # their errors already name the place in params.yaml
+            messages.append(str(error))
+        else:
+            messages.append(f"params.yaml: {group}.{name}: {error}")
     if messages:
         raise VSRError("\nerror: ".join(messages))
 

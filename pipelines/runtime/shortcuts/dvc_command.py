@@ -73,7 +73,9 @@ def _copy_without_aliases(value: object) -> object:
     """
     if isinstance(value, Mapping):
         return {key: _copy_without_aliases(each) for key, each in value.items()}
-    return [_copy_without_aliases(each) for each in value] if isinstance(value, list) else value
+    if isinstance(value, list):
+        return [_copy_without_aliases(each) for each in value]
+    return value
 
 
 def _dump_stages(lock: Lockfile, stages: Sequence[object], **options: object) -> None:

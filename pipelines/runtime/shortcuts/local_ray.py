@@ -73,6 +73,5 @@ def _with_idle_agent(
 ) -> object:
     """Start `raylet` with `cat` as the agent that it requires; `cat` idles until `raylet` ends."""
     option = "--dashboard_agent_command="
-    return start(
-        [f"{option}cat" if word.startswith(option) else word for word in command], *values, **named
-    )
+    with_cat = [f"{option}cat" if word.startswith(option) else word for word in command]
+    return start(with_cat, *values, **named)

@@ -55,7 +55,9 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
     records = Records(report.root)
     branch = branches.current()
     # A queued experiment replaces no result.
-    shown = set() if experiments.is_copy(report.root) else {cell.method for cell in cells}
+    shown: set[str] = set()
+    if not experiments.is_copy(report.root):
+        shown = {cell.method for cell in cells}
     ids = []
     for experiment, loggers in _loggers(report, results.current(cells), loaded).items():
         found = {
@@ -141,15 +143,17 @@ def _log_training(stage: lineage.Stage, record: saved_network.Record, loaded: Pa
 
 
 def _is_known(records: Records, experiment: str, tags: Mapping[str, str]) -> bool:
+    """Whether DVC's records in this workspace have the stage that logged the run with `tags`."""
     if experiment not in _STAGES:
         return False
     output, key, groups = _STAGES[experiment]
     parts = {part: tags.get(f"vsr.{part}") for part in ("name", "corpus", "degradation")}
-    return any(
-        _run_key(f"{group}@{key.format(**parts)}", entry) == tags.get(tracking.RUN_KEY)
-        for entry in records.with_output(output.format(**parts))
-        for group in groups
-    )
+    for entry in records.with_output(output.format(**parts)):
+        for group in groups:
+            stage = f"{group}@{key.format(**parts)}"
+            if _run_key(stage, entry) == tags.get(tracking.RUN_KEY):
+                return True
+    return False
 
 
 def _announce_project() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
+from itertools import product
 from pathlib import Path
 
 from pipelines import metrics
@@ -109,9 +110,7 @@ def best(suite: Suite, cells: list[Cell]) -> str | None:
     over the suite's (corpus, degradation) pairs. Only those with a value on every pair qualify, and
     the first wins a tie.
     """
-    pairs = {
-        (corpus, degradation) for corpus in suite.corpora for degradation in suite.degradations
-    }
+    pairs = set(product(suite.corpora, suite.degradations))
     metric = metrics.get(suite.metrics[0])
     means: dict[str, float] = {}
     for method in suite.methods:

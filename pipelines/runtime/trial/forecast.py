@@ -89,9 +89,11 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
         graph = stages.needs
     print("\nThe trial passed. Forecast of the whole run, with the stages that are finished:\n")
     print(f"{'':10}{'stages':>7}{'core hours':>12}{'GPU hours':>11}{'size':>11}")
+    # The row "all" comes last, so `cores`, `gpus` and `size` are the totals after the loop.
     for kind in (*dict.fromkeys(map(plan.kind, estimates)), "all"):
         own = [each for name, each in estimates.items() if kind in (plan.kind(name), "all")]
-        cores, gpus = sum(each.cores for each in own), sum(each.gpus for each in own)
+        cores = sum(each.cores for each in own)
+        gpus = sum(each.gpus for each in own)
         size = sum(each.size for each in own)
         print(
             f"{kind:10}{len(own):7}{cores / 3600:12,.2f}{gpus / 3600:11,.2f}{format_size(size):>11}"
@@ -116,9 +118,9 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
     print(f"DVC remote: {format_size(size)}")
     read = max((_read_by(name, graph, estimates) for name in schedules), default=0.0)
     for node, capacity in cluster.caches.items():
-        advice = "; it would fetch them again and again, so give it a larger disk" * (
-            read > capacity
-        )
+        advice = ""
+        if read > capacity:
+            advice = "; it would fetch them again and again, so give it a larger disk"
         print(
             f"{node}: a training reads up to {format_size(read)} of clips, and its cache holds {format_size(capacity)}{advice}"
         )
@@ -172,8 +174,10 @@ def _estimates(
 
 def _size(root: Path, entry: lockfile.Entry) -> int:
     """The bytes of a stage's output folders in a workspace."""
-    files = (file for path in lockfile.by_path(entry, "outs") for file in (root / path).rglob("*"))
-    return sum(file.stat().st_size for file in files if file.is_file())
+    size = 0
+    for path in lockfile.by_path(entry, "outs"):
+        size += sum(file.stat().st_size for file in (root / path).rglob("*") if file.is_file())
+    return size
 
 
 def _read_by(training: str, graph: plan.Graph, estimates: Mapping[str, Estimate]) -> float:

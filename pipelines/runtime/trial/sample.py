@@ -82,15 +82,22 @@ def factor(root: Path, corpus: str, split: str | None = None) -> float:
 
 
 def _choose_clips(root: Path, loaded: Params, corpus: str, rows: Mapping[str, _Row]) -> set[str]:
+    """Choose a few clips of each split and class of motion, among them the longest.
+
+    Also writes down how many frames each split has in all and in the sample, for the forecast.
+    """
     from pipelines.runtime.scheduler.data_checks import motions
     from pipelines.training.batches.clip_sets import evenly_spaced
 
-    listed = {} if any(row.motion for row in rows.values()) else motions(root, loaded, corpus)
+    has_motions = any(row.motion for row in rows.values())
+    listed = {} if has_motions else motions(root, loaded, corpus)
     groups = defaultdict(list)
     for name, row in rows.items():
         groups[row.split, row.motion or listed.get(name)].append(name)
-    chosen = {name for group in groups.values() for name in evenly_spaced(group, CLIPS)}
-    for group in groups.values():  # the longest clip needs the most memory
+    chosen: set[str] = set()
+    for group in groups.values():
+        chosen.update(evenly_spaced(group, CLIPS))
+        # The longest clip needs the most memory. In a tie, one that is already chosen wins.
         chosen.add(max(group, key=lambda name: (rows[name].frames, name in chosen)))
     whole: Counter[str] = Counter()
     taken: Counter[str] = Counter()

@@ -106,8 +106,10 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
     # With their aliases written out, all recipes would take each stage seconds to parse.
     methods = _used_profiles(_copy_without_aliases(inheritance.completed(methods)), loaded)
     recipes = {name: steps for name, steps in recipes.items() if name in loaded.degradations}
-    profiles = (profile for each in methods.values() for profile in each.values())
-    for entry in (*tree.get("starts", {}).values(), *profiles):
+    trainable = list(tree.get("starts", {}).values())
+    for profiles in methods.values():
+        trainable += profiles.values()
+    for entry in trainable:
         if entry.get("training"):
             _shorten(entry["training"])
     for name, claim in loaded.claims.items():  # the real steps have passed the check of controls

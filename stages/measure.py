@@ -68,9 +68,10 @@ def _shapes(
     test: params.Test,
     prior: params.Prior | None,
 ) -> dict[str, object]:
-    """What a network's cost depends on in the stage's inputs, as JSON values.
+    """Return the facts of the stage's inputs on which a network's cost depends, as JSON values.
 
-    The values of its weights and of the frames do not count.
+    These include the shapes of the weights and frames but not their values, so that a retrained
+    network keeps its timing.
     """
     with safe_open(trained / saved_network.WEIGHTS, "numpy") as file:
         names = file.keys()
@@ -89,7 +90,8 @@ def _shapes(
 def _on_device(measure: Callable[[], tuple[Cost, Timing]], fresh: bool) -> tuple[Cost, Timing]:
     """Call `measure` on a worker of the cluster, or else on this machine.
 
-    With `fresh` it gets a new process, since one that has restored before shows too low a peak.
+    With `fresh`, the call runs in a new process. A process that has already restored frames would
+    report too low a peak of memory.
     """
     if fresh:
         with ProcessPoolExecutor(1, get_context("spawn"), prepare_process) as process:

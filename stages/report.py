@@ -53,7 +53,7 @@ def report(arguments: Namespace) -> None:
 
 
 def _conclusion(loaded: Params, cells: list[Cell], findings: list[claims.Finding]) -> str:
-    """The report in a few sentences: the best method, and the verdicts on papers and claims."""
+    """Sum up the report in a few sentences: the best method, and verdicts on papers and claims."""
     answers = next(iter(answer.by_metric(loaded, cells)), [])
     if not answers:
         return "there is nothing to compare yet."

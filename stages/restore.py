@@ -50,7 +50,10 @@ def run(arguments: Namespace) -> None:
 
 
 def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> Restored:
-    """Describe a method's result on a pair, including whether it applies; `inputs` stays empty."""
+    """Return the record of a method's restored clips on a pair, which says whether it applies.
+
+    The record's `inputs` stay empty, because they are known only once the stage has begun.
+    """
     params.entry("method", loaded.tested, name)
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))

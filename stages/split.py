@@ -11,7 +11,10 @@ from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
-    """Write `splits/<corpus>.json`. An earlier choice stays, and so does a user's edit of it."""
+    """Write the corpus's held-out clips to `splits/<corpus>.json`.
+
+    Clips that were chosen in an earlier run stay held out, and a user's edits of the file are kept.
+    """
     name = arguments.corpus
     corpus = params.entry("corpus", params.load().corpora, name)
     assert isinstance(corpus, params.Footage)  # no other kind has `hold_out`

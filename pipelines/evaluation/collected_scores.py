@@ -1,4 +1,8 @@
-"""Collects a test pair's scores from earlier results and new work, in the order of a single pass."""
+"""Merges a test pair's scores from earlier results with newly computed ones.
+
+The merged values have the order in which one pass over all metrics would give them. A result thus
+has the same bytes whether or not scores were reused.
+"""
 
 from __future__ import annotations
 
@@ -125,21 +129,27 @@ class KnownScores:
         ]
         if not names and (files or clip not in self._pictured):
             return ()
-        # A scorer computes PSNR anyway. With it, a metric that fails is left out, as among all.
+        # A scorer computes PSNR anyway. Asking for it means that a metric which fails is only left
+        # out, as it would be in a run of all metrics. A scorer raises if none of its metrics works.
         return tuple(dict.fromkeys([*names, "psnr"]))
 
     def result(self, clip: str, frames: int) -> ClipResult:
-        """The result of a clip whose metrics are all known."""
+        """Merge the scores and sample files of a clip for which nothing is `missing`.
+
+        `frames` is the number of its restored frames.
+        """
         sources = self._sources[clip]
         scores = []
         for index, first in enumerate(next(iter(sources.values()))):
             merged = replace(first, measured=[], values={}, set_parts={}, details={}, left_out={})
+            # As in `clips.Score`, the metrics that degrade the frames again come last.
             for name in sorted(self._metrics, key=lambda name: self._metrics[name].degraded):
                 source = sources[name][index]
                 merged.measured.extend(row for row in source.measured if row["metric"] == name)
                 for field in "values", "set_parts", "details", "left_out":
                     if name in getattr(source, field):
                         getattr(merged, field)[name] = getattr(source, field)[name]
+            # A scorer records frame by frame, and the values of the whole clip after those.
             merged.measured.sort(
                 key=lambda row: (
                     self._metrics[row["metric"]].degraded,

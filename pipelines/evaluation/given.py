@@ -28,6 +28,7 @@ class IngestGiven:
     def __call__(
         self, pair: tuple[SourceClip, SourceClip | None]
     ) -> Iterator[list[Frame] | ClipAttributes]:
+        """Take the sources of an (LR, HR) clip; yield the LR frames in batches, then attributes."""
         lr, hr = pair
         if hr is None:
             yield from Ingest()(lr)

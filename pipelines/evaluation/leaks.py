@@ -19,7 +19,10 @@ CAVEAT = "tested on clips that it was trained on"
 
 
 def marked(cells: list[Cell], loaded: Params, root: Path) -> list[Cell]:
-    """Add the notes of `Leaks`, and `CAVEAT`, to the results of a workspace; print each note once."""
+    """Return the results with a note on any test clips that their method was trained on.
+
+    Such a result also gets the caveat `CAVEAT`. Each note is printed once.
+    """
     leaks = Leaks(loaded, root / "data" / "hr")
     results = []
     all_notes: list[Note] = []
@@ -67,7 +70,11 @@ class Leaks:
         return notes
 
     def _between(self, trained: str, tested: str) -> list[Note]:
-        """A warning that names the repeated clips, if any; a plain note if a store is missing."""
+        """Return a warning that names the test clips of `tested` that repeat clips of `trained`.
+
+        Both are names of corpora. If the HR store of either is missing, a plain note says that they
+        were not compared. Corpora are compared only if one is the user's own footage.
+        """
         test = self._loaded.tests.corpora.get(tested)
         if test is None or not (_is_own(self._loaded, trained) or _is_own(self._loaded, tested)):
             return []

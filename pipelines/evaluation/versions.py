@@ -27,7 +27,7 @@ _PACKAGES = {"lpips": "torchmetrics", "dists": "torchmetrics", "fid": "torch-fid
 
 
 def of_packages(names: Iterable[str]) -> dict[str, dict[str, str]]:
-    """The installed package behind each of these metrics, except those of our own code."""
+    """Return the name and version of the package that computes each metric, if it is not ours."""
     tools = {}
     for name in names:
         extra = metrics.get(name).extra
@@ -51,7 +51,10 @@ def merge(of_clips: Iterable[Tools]) -> dict[str, dict[str, str]]:
 
 
 def mixed_metrics(results: Iterable[Result]) -> list[str]:
-    """A sentence for each metric that these results, or their clips, have from several versions."""
+    """Return a sentence for each metric that was computed with several versions of its tool.
+
+    The versions may differ between the results, or between the clips of one result.
+    """
     sentences = []
     for metric, details in merge(result.measured_with for result in results).items():
         for key in _VERSIONS:

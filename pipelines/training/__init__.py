@@ -4,9 +4,11 @@ Read `loop.py` first. Its `fit` trains a `Task`, which supplies networks, sample
 
 - The tasks are `restoration.py` for networks that restore clips, and `meta.py` for meta-learning.
   `experiment.py` and `tasks.py` build them from the params.
-- A network in training is a `Learner` (`learners.py`). `ranks.py` keeps its copies on several workers
-  equal, and `recompute.py` saves memory in its backward pass.
+- A network in training is a `Learner` (`learners.py`). `recompute.py` saves memory in its
+  backward pass. `ranks.py` keeps the copies of a user's network equal on several workers; PyTorch's
+  `DistributedDataParallel` does that for ours.
 - `state.py` writes checkpoints, and `saved_network.py` the finished network.
+- `allocations.py` only keeps a released import path working.
 
 The folders follow the course of a training:
 

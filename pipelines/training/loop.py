@@ -298,6 +298,7 @@ class _Updates:
         return metrics
 
     def _update(self, learner: Learner, step: int, batches: Iterator[Batch]) -> Metrics:
+        """Backpropagate all micro-batches of a step for one learner, and update its weights."""
         for other in self._task.learners:
             other.disable_gradients()
         learner.enable_gradients(step)

@@ -76,6 +76,11 @@ class Restoration:
         return self.source.batch(step, indices, device)
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
+        """Return the loss terms of the network or of the discriminator, whichever `learner` names.
+
+        With an adversarial loss, the network's call adds its restored frames to `batch`. The
+        discriminator's call reads them from there.
+        """
         if learner == DISCRIMINATOR:
             assert self._adversary is not None
             return self._adversary.discriminator_losses(batch[RESTORED], self._target(batch["hr"]))

@@ -66,7 +66,7 @@ class Checkpoints:
         self._written: int | None = None
 
     def save(self, state: State) -> None:
-        """Write a state; see `save`."""
+        """Write a state atomically, without the frozen weights that still have their values."""
         if frozen := self._frozen():
             state = {**state, "omitted": self.save_frozen()}  # a network may change them itself
 
@@ -113,6 +113,7 @@ def put(data: bytes, path: Path) -> None:
 
 
 def _write(path: Path, write: Callable[[BinaryIO], object], keep: bool = True) -> None:
+    """Write a file atomically by calling `write`. With `keep`, its previous version is kept."""
     try:
         with (
             files.outgoing(path, _previous(path) if keep else None) as draft,

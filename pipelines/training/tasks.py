@@ -97,7 +97,10 @@ def initial_network(
 def _initialise(
     network: str, options: Mapping[str, object], training: Training, start: Path | None
 ) -> tuple[Network, list[Note]]:
-    """Return `initial_network`, and notes on where `initial: near_base` did not apply."""
+    """Create a network with its initial weights, as `initial_network` describes.
+
+    Also returns notes on the layers to which `initial: near_base` could not be applied.
+    """
     torch.manual_seed(training.seed)
     with recorded_draws() as draws:
         created = networks.restorer(networks.create(network, **options))

@@ -14,7 +14,10 @@ from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
-    """Write `data/sources/<corpus>.json`. Without the footage, it is the one of dvc.lock."""
+    """Write the checksum of a corpus's footage to `data/sources/<corpus>.json`.
+
+    If the footage is not on this machine, the checksum that dvc.lock recorded is used instead.
+    """
     name = arguments.corpus
     loaded = params.load()
     source = params.entry("corpus", loaded.corpora, name).source

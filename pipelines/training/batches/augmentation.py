@@ -114,6 +114,7 @@ class OwnAugmentation:
         return changed
 
     def _call_with_pair(self, pair: Batch, priors: Batch, seed: Seed) -> Batch:
+        """Call code with `takes: pair` once, on LR, HR and priors; return its checked results."""
         self.piece.reset(seed)
         try:
             result = self.piece(pair["lr"], pair["hr"], **priors)
@@ -137,6 +138,7 @@ class OwnAugmentation:
         return changed
 
     def _apply_to_each_part(self, sample: Batch, priors: Batch, seed: Seed) -> Batch:
+        """Transform LR, HR and priors in separate calls with one seed, so they stay aligned."""
         hr_count, _, height, width = sample["hr"].shape
         lr_count = len(sample["lr"])
         time_scale = (hr_count - 1) // (lr_count - 1) if lr_count > 1 else 1
@@ -158,6 +160,7 @@ class OwnAugmentation:
         return changed
 
     def _moved_prior(self, name: str, prior: Tensor, coordinates: Tensor) -> Tensor:
+        """Move a prior as the transform has moved `coordinates`, and turn its vectors with it."""
         moved = warping.move(prior, coordinates)
         vectors = kinds.behaviour(name).vectors
         if not vectors:

@@ -149,6 +149,7 @@ class WithLatents(Stored):
         return send(stack(self._sample(step, index) for index in indices), device)
 
     def _sample(self, step: int, index: int) -> Batch:
+        """Draw one random crop on the grid of the latents, with its LR, HR, latents and priors."""
         scale = self._crops.scale
         side = self._training.crop
         cell = max(1, self._reduction // scale)  # LR pixels per latent

@@ -116,7 +116,10 @@ def _run(crop: _Arrays, *arguments: Any) -> tuple[_Arrays, Any]:
 
 
 def _to_arrays(sample: Batch) -> _Arrays:
-    """Tensors would travel through /dev/shm, which is too small in many containers."""
+    """Convert a sample's tensors to NumPy arrays, to send them to another process.
+
+    Tensors would travel through /dev/shm, which is too small in many containers.
+    """
     return {name: tensor.numpy() for name, tensor in sample.items()}
 
 

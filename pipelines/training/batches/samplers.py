@@ -384,7 +384,10 @@ def _threads(cores: int) -> ThreadPoolExecutor:
 
 
 def _augmentation_seed(training: Training, step: int, index: int) -> list[int]:
-    """The fourth number separates these draws from those of crops, scales and degradations."""
+    """Return the seed of the augmentations of sample `index` in the batch of `step`.
+
+    The fourth number separates these draws from those of crops, scales and degradations.
+    """
     return [training.seed, step, index, 3]
 
 

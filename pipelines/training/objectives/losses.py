@@ -169,6 +169,7 @@ class Perceptual:
 
 
 def _load(features: torch.nn.Sequential, network: str, file: Path) -> None:
+    """Load the weights of a VGG's `features` from a checkpoint of the whole network."""
     try:
         state: Any = formats.read(file)[0]
         features.load_state_dict(

@@ -175,6 +175,10 @@ def backbones(chosen: Iterable[params.Loss]) -> dict[str, str]:
 
 
 def _function(loss: params.Loss) -> Callable[[Tensor, Tensor], Tensor] | None:
+    """Return the function `(restored, truth)` that computes a recipe's loss.
+
+    Returns None for a loss that the network computes itself, as one of its outputs.
+    """
     match loss:
         case OwnLoss():
             return OwnLossFunction(loss)

@@ -27,6 +27,7 @@ class OwnLossFunction:
         self.piece = Piece(entry, "the loss", gradients=True)
 
     def __call__(self, restored: Tensor, truth: Tensor) -> Tensor:
+        """Return the user's loss as a scalar; `1 - value` if higher values are better."""
         arguments = [self._in_its_axes(restored)]
         if self.entry.takes_truth:
             arguments.append(self._in_its_axes(truth))
@@ -45,6 +46,7 @@ class OwnLossFunction:
         return 1 - loss if self.entry.better == "higher" else loss
 
     def _in_its_axes(self, frames: Tensor) -> Tensor:
+        """Reshape to what the user's code takes: clips (N, T, C, H, W) or frames (N, C, H, W)."""
         if self.entry.takes == "clip":
             return frames[:, None] if frames.dim() == 4 else frames
         return frames.flatten(0, 1) if frames.dim() == 5 else frames

@@ -45,7 +45,10 @@ class Capabilities:
         return all(callable(getattr(optimiser, name, None)) for name in ("train", "eval"))
 
     def takes_channels_last(self) -> bool:
-        """Whether it gives the same weights in that memory layout, where `view` fails."""
+        """Whether the optimiser gives the same weights if they are in the layout channels-last.
+
+        An optimiser that calls `view` on its parameters fails in that layout.
+        """
         try:
             found = self._trained(self._parameters(torch.channels_last))
             expected = self._trained(self._parameters())

@@ -55,6 +55,10 @@ class Muon(torch.optim.Optimizer):
                     )
 
     def _direction(self, parameter: Tensor, gradient: Tensor, beta1: float, beta2: float) -> Tensor:
+        """Update a parameter's moments, and return its step before the learning rate is applied.
+
+        A matrix or kernel gets its orthogonalised momentum, and any other parameter Adam's step.
+        """
         state = self.state[parameter]
         if not state:
             moments = ("exp_avg",) if parameter.dim() > 1 else ("exp_avg", "exp_avg_sq")

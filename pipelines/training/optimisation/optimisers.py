@@ -126,6 +126,7 @@ class Optimisation:
         return 1.0
 
     def _create(self) -> Any:
+        """Create the recipe's built-in optimiser, with its state divided among ranks if sharded."""
         settings = self._learning.optimiser
         assert isinstance(settings, Optimiser)
         optimiser_class = _CLASSES[settings.kind]

@@ -76,6 +76,7 @@ class OwnOptimisation(Optimisation):
         sharding.adopt_settings(self.optimiser)
 
     def _create(self) -> Any:
+        """Create the user's optimiser. If it should be sharded but cannot be, warn and do not."""
         self.piece.to(self._parameters[0].device)
         if self._sharded and (
             self.has_evaluation_weights or not self.capabilities.can_be_sharded()

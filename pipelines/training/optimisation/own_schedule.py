@@ -85,6 +85,10 @@ class Scheduler:
         return rates[self._logged_group]
 
     def _create(self, optimiser: Any) -> Any:
+        """Create the user's scheduler, and check that its steps need at most the step's number.
+
+        If its constructor takes `total_steps` or `max_lr`, they are filled in from the recipe.
+        """
         parameters = parameters_of(self._piece.definition()) or {}
         known: dict[str, Any] = {}
         if "total_steps" in parameters and "epochs" not in self._entry.options:

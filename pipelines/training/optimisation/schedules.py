@@ -1,7 +1,7 @@
 """The built-in learning-rate schedules: a cosine, with or without restarts, and a constant rate.
 
 The learning rate is a function of the step, so a resumed run needs no scheduler state. A user's
-scheduler runs in `optimisation/own_schedule.py`.
+scheduler runs in `own_schedule.py`.
 """
 
 from __future__ import annotations

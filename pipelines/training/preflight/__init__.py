@@ -1,4 +1,13 @@
-"""Checks experiments before anything is trained."""
+"""Checks experiments before anything is trained, so that a fault shows within seconds.
+
+Read `check` in this file first, which the stage `check` calls for an experiment. It creates the
+network without weights, and tests that the recipe, the corpus and the prior fit it. Two modules
+then run code that is not ours on random data:
+
+- `trials.py` tries a user's optimiser, schedule, losses, augmentations and discriminator.
+- `rehearsal.py` takes a foreign network, which is a user's or a library's, through one training
+  step, saving, loading and restoring.
+"""
 
 from __future__ import annotations
 

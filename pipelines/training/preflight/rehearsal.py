@@ -111,7 +111,10 @@ def check_shapes(network: Network, training: Training, shapes: Iterable[Shape]) 
 
 
 def _fault_at_other_shapes(network: Network, training: Training) -> str | None:
-    """The error message for a clip with another length than in training and odd sides, if any."""
+    """Restore a clip with odd sides and another length than in training, to see if that works.
+
+    Returns the error message if it fails.
+    """
     side = training.crop | 1
     try:
         _restore_random_clip(network, (training.clip_length + 1, side + 2, side + 4))
@@ -225,7 +228,10 @@ def _device() -> torch.device:
 
 
 def _lacks_hardware(error: VSRError) -> bool:
-    """Whether the cause is this machine, which may be a cluster's head without a GPU."""
+    """Whether an error comes from this machine's hardware, and not from the network.
+
+    For example, the head of a cluster may lack the GPU that the network needs.
+    """
     cause = error.__cause__
     needs_gpu = _device().type == "cpu" and re.search(r"\b(CUDA|NVIDIA)\b", str(cause))
     return isinstance(cause, Exception) and bool(needs_gpu or is_out_of_memory(cause))

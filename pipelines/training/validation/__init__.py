@@ -1,4 +1,13 @@
-"""Validates a network during training: PSNR on Y against bicubic, and frames to look at."""
+"""Validates a network during training: PSNR on Y against bicubic, and frames to look at.
+
+Read this file first. `clips` chooses the clips to validate on, and `compare` scores one that a task
+has restored. `metrics` and `images` turn those comparisons into what is logged.
+
+`long_clip.py` is a separate test for recurrent networks. It finds out whether their output degrades
+on a clip that is much longer than those of the training.
+
+These scores use centre crops, so they are not comparable with those of `pipelines/evaluation/`.
+"""
 
 from __future__ import annotations
 

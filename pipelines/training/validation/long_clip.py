@@ -66,7 +66,10 @@ class LongClip:
         return self._worst_psnr(network, 1) - self._worst_psnr(network, cycles)
 
     def try_loss(self, network: Network) -> float | None:
-        """Return `loss`; None, with a warning, if a user's network needs larger frames or a GPU."""
+        """Return the result of `loss`, the PSNR that the network loses on a long clip.
+
+        If a user's network needs larger frames or a GPU, this warns and returns None.
+        """
         try:
             return self.loss(network)
         except Exception as error:

@@ -92,7 +92,9 @@ stages:
 WORK = """
 import sys
 if sys.argv[2] == "13":
-    sys.exit("error: thirteen.")
+    from pipelines.support.console import status
+    status.listen_to_request()
+    sys.exit(status.attach_errors("error: thirteen."))
 print(*sys.argv[1:])
 """
 SLOW = """

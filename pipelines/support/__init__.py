@@ -1,4 +1,4 @@
-"""Utilities for all other packages. They know nothing of params, clips or stages.
+"""Utilities for all other packages. They import no other package of `pipelines`.
 
 Read `errors.py` first: it has the exception for every error that a user can fix. `settings.py` has
 the `VSR_*` environment variables.

@@ -68,7 +68,9 @@ def recall(root: Path) -> None:
 
 
 def of(path: Path, root: Path) -> dict[str, str]:
-    """Compute the fingerprint that belongs at `path` in the workspace `root`, as source file: hash.
+    """Compute the fingerprint that belongs at `path` in the workspace `root`.
+
+    It maps the name of each source file to the hash of its code.
 
     Raises:
         FileNotFoundError: there is no such network, stage, recipe or profile.
@@ -156,9 +158,10 @@ def _fingerprint_measuring(name: str, root: Path, loaded: params.Params) -> dict
 
 
 def _fingerprint_profile(method: str, profile: params.Profile, root: Path) -> dict[str, str]:
-    """The degradation steps and the user's code of a profile, and what DVC does not track of it.
+    """Compute the fingerprint of a profile: its degradation steps and the user's code in it.
 
-    That is a training recipe that may inherit keys, and the files that a user's options name.
+    It also covers two things that DVC does not track: a training recipe that may inherit keys, and
+    the files that a user's options name.
     """
     fingerprint = _fingerprint_modules(code_deps.modules_of_profile(profile), root)
     if not _is_ours(method):
@@ -173,7 +176,11 @@ def _fingerprint_profile(method: str, profile: params.Profile, root: Path) -> di
 
 
 def _fingerprint_start(start: params.Start, root: Path, loaded: params.Params) -> dict[str, str]:
-    """The user's code in a start, and the network of its profile, which DVC does not track."""
+    """Compute the fingerprint of an entry of `starts`: the user's code and files that it names.
+
+    If the entry names a profile, that profile's network and options are covered too, because DVC
+    does not track them.
+    """
     fingerprint = of_own_code.inside(start, root)
     options = start.options
     if start.profile:

@@ -104,7 +104,10 @@ def follow(
 
 @cache
 def _own_names(name: str) -> list[str]:
-    """Today's form of a dotted name, after its parent packages; empty outside this project."""
+    """List a dotted name's parent packages and then the name, with moved modules renamed.
+
+    The list is empty for a name outside this project.
+    """
     names = with_packages(moved.current(name)) if name.partition(".")[0] in PACKAGES else ()
     return [each for each in names if each != "models.parts"]
 

@@ -101,10 +101,10 @@ def of_options(options: Mapping[str, object], root: Path) -> dict[str, str]:
 
 
 def of_code(sources: Iterable[Path], root: Path) -> dict[str, str]:
-    """The SHA-256 of each file of the workspace that Python files spell out and only read.
+    """Return the SHA-256 of each workspace file that Python code names in a string and only reads.
 
-    These are files of tensors, and the arguments of `open` and of readers such as `cv2.imread`.
-    A file that the code also writes is left out, or every run would outdate itself.
+    These are files of tensors, and the arguments of `open` and of readers such as `cv2.imread`. A
+    file that the code also writes is left out, or every run would outdate itself.
     """
     read: set[str] = set()
     written: set[str] = set()

@@ -28,7 +28,9 @@ _METRIC_KEYS = ("weights", "sha256", "code", "takes", "reference", "options")
 
 
 def inside(owner: object, root: Path) -> dict[str, str]:
-    """The entries for all of a user's code in a recipe, profile, prior or start."""
+    """Return the fingerprint entries for a user's code in `owner`: a recipe, profile, prior or
+    start.
+    """
     fingerprint: dict[str, str] = {}
     for entry in entries_in(owner):
         with suppress(VSRError):
@@ -62,7 +64,11 @@ def of_class(reference: str, root: Path) -> dict[str, str]:
 
 
 def seen_changes(key: str, sources: Iterable[Path], root: Path) -> dict[str, str]:
-    """The entries for what the code `key` was seen to use, besides its `sources`, and has changed."""
+    """Return fingerprint entries for the files and packages that changed since the code used them.
+
+    `own_code/observed.py` has recorded what the code named `key` used while it ran. The code's own
+    `sources` are left out, because they have entries already.
+    """
     names = [watching.name_of_source(source, root) for source in sources]
     changed = observed.changed(root, [key, *names])
     return {name: state for name, state in changed.items() if name not in names}
@@ -77,6 +83,7 @@ def sources_of(reference: str, root: Path) -> list[Path]:
 
 
 def _source_entries(reference: str, root: Path) -> dict[str, str]:
+    """Return the fingerprint entries for a user's source files, or for their installed package."""
     place, _ = user_code.split(reference)
     file = user_code.file_of(place, root)
     if file is None:

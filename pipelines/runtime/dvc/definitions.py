@@ -64,7 +64,7 @@ class Definitions:
         return {"cmd": definition["cmd"], "params": values, "deps": deps, "outs": outs}
 
     def maker(self, path: str) -> str | None:
-        """The stage that has the output `path`; None if no stage has."""
+        """Return the name of the stage that writes the output `path`, or None if there is none."""
         for group, definition in self._groups.items():
             templates = _output_paths(definition.get("do", definition))
             may_match = any(path.startswith(each.partition("${")[0]) for each in templates)
@@ -73,7 +73,7 @@ class Definitions:
         return None
 
     def _list_outputs(self, group: str) -> dict[str, str]:
-        """The stages that one definition of dvc.yaml stands for, by the path of each output."""
+        """Map each output path of a group of stages, such as `train`, to the stage that writes it."""
         definition = self._resolver.definitions[group]
         is_loop = hasattr(definition, "get_generated_names")
         makers = {}

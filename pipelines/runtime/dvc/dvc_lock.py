@@ -75,7 +75,10 @@ def _has_damaged_paths(root: Path) -> bool:
 
 @contextmanager
 def announcing_others(root: Path) -> Iterator[None]:
-    """Name each other command that keeps the lock during the block, since our stages wait for it."""
+    """During the block, tell the user about any other command that holds DVC's lock.
+
+    Our stages wait for that lock, and would otherwise seem to hang.
+    """
     announced: set[psutil.Process] = set()
     previous = None
 

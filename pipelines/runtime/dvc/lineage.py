@@ -106,13 +106,17 @@ def stage(name: str, root: Path) -> Stage:
 def planned(
     name: str, root: Path, params: Mapping[str, Mapping[str, object]], hashes: Mapping[str, str]
 ) -> Stage:
-    """The stage that will run once it has these params and hashes. Its `outs` stay empty."""
+    """Describe a stage as it will be once it has these params and dependency hashes.
+
+    This gives its run key and work folder before its inputs exist. Its `outs` are left empty.
+    """
     key = run_key(name, effective(params), hashes)
     values = {file: dict(of_file) for file, of_file in params.items()}
     return Stage(name, root, key, values, dict(hashes), (), root / WORK / key)
 
 
 def _edited_code(identity: Stage) -> list[str]:
+    """List the stage's source files that were edited after its fingerprints were written."""
     return fingerprints.edited(
         filter(fingerprints.is_fingerprint, map(Path, identity.hashes)), identity.root
     )
@@ -247,7 +251,7 @@ def start_work(begun: Stage) -> None:
 
 @contextmanager
 def idle(work: Path) -> Iterator[bool]:
-    """Yield whether no other process works in a work folder. If so, none starts during the block."""
+    """Yield True if no other process uses a work folder, and then keep others out during the block."""
     with ExitStack() as stack:
         is_idle = True
         try:

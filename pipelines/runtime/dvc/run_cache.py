@@ -32,7 +32,7 @@ class _Record:
 
     @cached_property
     def entry(self) -> Entry | None:
-        """None for a damaged entry, which DVC drops too, and for a stage without outputs."""
+        """The parsed text; None if it is damaged (DVC ignores it too) or has no outputs."""
         with suppress(YAMLError):
             entry = _yaml.load(self.text)
             if isinstance(entry, dict) and entry.get("outs"):
@@ -79,9 +79,10 @@ class Records:
                         record.file.parent.rmdir()  # DVC crashes on an empty one
 
     def _newest_first(self, word: str) -> Iterator[Entry]:
-        """Yield the entries that may mention a word: dvc.lock's, the run cache's, the superseded.
+        """Yield the entries whose text contains `word`: dvc.lock's first, superseded ones last.
 
-        dvc.lock comes first because `dvc pull` gives all files of the run cache the same time.
+        dvc.lock comes before the run cache, because `dvc pull` gives all files of the run cache the
+        same modification time.
         """
         superseded = []
         for record in self._records:

@@ -109,7 +109,9 @@ class StageGraph:
                     yield name, str(needed.def_path)
 
     def _missing_footage(self, name: str) -> str | None:
-        """The `source` that a stage has to read, if it has a checksum file and does not exist."""
+        """Return the path of the footage that a stage reads through a checksum file, if it is
+        missing.
+        """
         stage = StageName(name)
         checksum = self._stages.get(f"{sources.STAGE}@{stage.key}")
         if checksum is None or stage.group not in (sources.STAGE, "ingest", "given"):

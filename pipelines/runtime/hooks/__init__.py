@@ -1,7 +1,7 @@
 """Brings a workspace's generated files up to date, before DVC reads them.
 
 DVC collects all stages before it runs the first one, so no stage could do this work. Read `hook.py`
-first: every `dvc` command in a workspace enters there.
+first: `vsr/_startup.py` calls it for every `dvc` command that reads a workspace's stages.
 
 - `cells_file.py` writes cells.json, the list of stages that dvc.yaml iterates over. `merging.py`
   resolves git's conflicts in that file and in dvc.lock.

@@ -42,15 +42,16 @@ _USUAL_SCALE = 4
 
 
 def is_used(root: Path) -> bool:
-    """Whether the workspace's dvc.yaml reads the file. Those of earlier releases do not."""
+    """Whether the workspace's dvc.yaml reads cells.json. A dvc.yaml of an early release does not."""
     graph = root / "dvc.yaml"
     return graph.is_file() and CELLS.name.encode() in graph.read_bytes()
 
 
 def refresh(root: Path, loaded: Params, targets: Iterable[str] = ()) -> bool:
-    """Bring the file up to date, and return whether its stages changed.
+    """Bring cells.json up to date with params.yaml, and return whether its stages changed.
 
-    `targets` are the words of a command. Those that name a stage outside the graph are added.
+    `targets` are the words of a command line. A word that names a stage which is not yet in the
+    graph adds that stage.
 
     Raises:
         VSRError: the file is damaged.
@@ -72,7 +73,11 @@ def refresh(root: Path, loaded: Params, targets: Iterable[str] = ()) -> bool:
 
 
 def keep(root: Path, loaded: Params, stages: Iterable[str]) -> bool:
-    """Rewrite the file so that it has these stages, with all splits; return like `refresh`."""
+    """Add `stages` to the `targets` of cells.json, and return whether its stages changed.
+
+    A target covers all splits of its corpus. Stages that params.yaml already asks for with all
+    splits are not added.
+    """
     (root / ".vsr").mkdir(exist_ok=True)
     with filelock.FileLock(root / ".vsr" / "cells.lock"):
         old = _read(root)
@@ -91,12 +96,18 @@ def keep(root: Path, loaded: Params, stages: Iterable[str]) -> bool:
 
 
 def selected(root: Path, loaded: Params) -> Selection:
-    """The stages that params.yaml and the file's `targets` ask for. Raises like `refresh`."""
+    """Return the stages that params.yaml and the `targets` of cells.json ask for.
+
+    Raises `VSRError` if cells.json is damaged.
+    """
     return select(loaded, set(_read(root).get("targets", ())))
 
 
 def graph(root: Path, loaded: Params, stages: Iterable[str]) -> dict[str, dict[str, object]]:
-    """The `graph` that `keep` would write for these further stages. Raises like `refresh`."""
+    """Return the `graph` that cells.json would have with these further stages, without writing it.
+
+    Raises `VSRError` if cells.json is damaged.
+    """
     return _graph(root, loaded, select(loaded, {*_read(root).get("targets", ()), *stages}))
 
 
@@ -175,7 +186,11 @@ def _check_has_prior_stage(root: Path, prior: str) -> None:
 
 
 def _scales_option(loaded: Params, method: str, corpus: str) -> str:
-    """The option that tells `measure` the scales at which suites and claims show a method."""
+    """Return the `--scales` option of the stage `measure`, such as ` --scales 2,4`.
+
+    It lists the scales at which suites and claims test the method on the corpus. It is empty if
+    that is only the usual scale, or without `cells: named`.
+    """
     if loaded.cells != "named":
         return ""
     from pipelines.degradations.draw import scale_of

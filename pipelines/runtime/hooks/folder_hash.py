@@ -1,4 +1,8 @@
-"""The checksum of a folder of footage, from one walk and one reading of each new file."""
+"""Computes the checksum of a folder of footage, and reads only the files that are new or changed.
+
+A small database remembers each file's MD5 with its *stamp*: its size, and the times of its last
+modification and change.
+"""
 
 from __future__ import annotations
 
@@ -63,8 +67,10 @@ def folder_hash(folder: Path, memory: Path, label: str) -> str:
 
 
 def file_hashes(folder: Path, memory: Path, label: str) -> dict[str, str]:
-    """The MD5 of each file below a folder, by its relative path. It takes and raises the same as
-    `folder_hash`, and reads no file that this has read before.
+    """Return the MD5 of each file below a folder, by its relative path.
+
+    The arguments and errors are those of `folder_hash`. A file that either function has already
+    hashed is not read again.
     """
     progress = _reporter(label)
     with _naming_unreadable_files(), closing(_open_database(memory)) as database:
@@ -91,7 +97,11 @@ def _list_files(folder: Path, progress: Callable[[str], None]) -> list[File]:
 
 
 def _walk(folder: str, prefix: str, above: set[str]) -> Iterator[list[File]]:
-    """Yield the files of each folder. A link to one of the real paths `above` is not followed."""
+    """Yield the files below `folder`, one list per subfolder, with `prefix` before their paths.
+
+    `above` has the real paths of the enclosing folders. A link to one of them is not followed,
+    because the walk would never end.
+    """
     files, folders = [], []
     with os.scandir(folder) as entries:
         for entry in entries:
@@ -165,7 +175,7 @@ def _remember(database: sqlite3.Connection, rows: list[tuple[bytes, str, str]]) 
 
 
 def _reporter(label: str) -> Callable[[str], None]:
-    """Return a function that prints its text if the last line is some seconds old."""
+    """Return a function that prints a progress line, but at most one every few seconds."""
     began = time.monotonic()
     due = began + 1
 

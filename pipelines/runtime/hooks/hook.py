@@ -26,8 +26,10 @@ _CHANGE_OUTPUTS = {"repro", "exp", "experiments", "commit", "checkout", "pull"}
 
 
 def prepare(root: Path, words: Sequence[str]) -> None:
-    """Refresh cells.json for the command line `words`, and the checksums of footage if it would
-    skip the stage `source`.
+    """Update the generated files before DVC runs the command line `words`.
+
+    cells.json is always refreshed. The checksums of footage are too, if the command needs them but
+    does not run the stage `source`, as with `dvc status`.
 
     Errors are left to the stages `code` and `source`, which meet them again, so that commands such
     as `dvc checkout` still work with an invalid params.yaml.
@@ -55,9 +57,10 @@ def prepare(root: Path, words: Sequence[str]) -> None:
 
 
 def guard_results(root: Path, words: Sequence[str]) -> None:
-    """Keep the command line `words` from losing finished work, and clear up after an earlier one.
+    """Protect finished outputs that DVC has not recorded yet from the command line `words`.
 
-    See `unrecorded.py`. Errors are left to DVC, which meets them again.
+    DVC would delete them before it reruns their stage; see `storage/unrecorded.py`. Errors are left
+    to DVC, which meets them again.
     """
     if not _CHANGE_OUTPUTS.intersection(words) or {"-h", "--help", "--dry"}.intersection(words):
         return
@@ -72,7 +75,11 @@ def guard_results(root: Path, words: Sequence[str]) -> None:
 
 
 def _settle(root: Path, began: float | None = None) -> None:
-    """At the end of a command, pass the Unix time at which it `began`."""
+    """Secure the outputs that DVC has not recorded, and delete the work folders of the others.
+
+    At the end of a command, pass the Unix time at which it `began`. The user is then told which of
+    its stages were not recorded.
+    """
     from dvc.exceptions import DvcException
 
     from pipelines.runtime.storage import unrecorded

@@ -19,7 +19,7 @@ _MARKER = re.compile(rb"^<{7} ", re.MULTILINE)
 
 
 def resolve(root: Path) -> None:
-    """Rewrite those of the two files that have conflict markers, from the versions in git's index.
+    """If dvc.lock or cells.json has conflict markers, merge it from the versions in git's index.
 
     A stage that both sides ran keeps our entry. DVC's run cache has the other.
 
@@ -44,7 +44,10 @@ def _entries(text: str) -> lockfile.Entries:
 
 
 def _versions(root: Path, file: Path) -> list[str]:
-    """The base's, our and their text of a file with conflict markers; empty without any."""
+    """Return the three versions of a conflicted file in git's index: base, ours and theirs.
+
+    The result is empty if the file has no conflict markers.
+    """
     if not (root / file).is_file() or not _MARKER.search((root / file).read_bytes()):
         return []
     versions = [

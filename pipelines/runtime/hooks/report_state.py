@@ -1,8 +1,9 @@
 """Makes DVC run the stage `report` for causes that cannot be among its dependencies.
 
-A result can become outdated, or current again, without a change of its bytes. The folder `votes`
-need not exist. And the stage brings MLflow up to date. Its store may be new or have lost runs, and
-its aliases lag behind after a change of branch, a merge or `dvc exp apply`.
+There are three such causes. A result can become outdated, or current again, while its bytes stay
+the same. The votes can change, and DVC cannot depend on the folder `votes`, because it need not
+exist. And MLflow, which the stage updates, can lag behind: its store may be new or have lost runs,
+and its aliases are out of date after a change of branch, a merge or `dvc exp apply`.
 """
 
 from __future__ import annotations
@@ -27,15 +28,16 @@ _STATE = Path(".vsr", "reported.json")
 
 
 def invalidate(root: Path) -> None:
-    """Add a file to the report, which DVC then makes again."""
+    """Make DVC rerun the stage `report`, by adding a stray file to its output folder."""
     if (root / "report").is_dir():
         (root / "report" / "stale").touch()
 
 
 def refresh(root: Path, pulled_too: bool = False) -> None:
-    """`invalidate` a report that has outdated results or other votes, or whose runs MLflow lacks.
+    """Make DVC rerun the stage `report` if one of this module's causes applies.
 
-    With `pulled_too`, a report that was made elsewhere counts as lacking in MLflow.
+    With `pulled_too`, a report that this workspace did not make is rerun as well, because this
+    workspace's MLflow store may lack its runs.
     """
     state = {}
     with suppress(OSError, ValueError):
@@ -71,11 +73,15 @@ def _subject(root: Path) -> dict[str, str]:
 
 
 def _is_unreported(root: Path, state: Mapping[str, object]) -> bool:
-    """Whether MLflow was last told of another branch or other scores. Release 0.8 noted neither."""
+    """Whether the git branch or the scores have changed since the report last updated MLflow.
+
+    Release 0.8 recorded neither, so its state counts as unchanged.
+    """
     return "reported" in state and state["reported"] != _subject(root)
 
 
 def _has_runs(root: Path, runs: list[str]) -> bool:
+    """Whether MLflow's store still has all these runs. True if its server does not answer."""
     uri = os.environ.get("MLFLOW_TRACKING_URI") or "sqlite:///mlflow.db"
     if uri.startswith("sqlite:///"):
         return _runs_in(root / uri.removeprefix("sqlite:///")).issuperset(runs)

@@ -1,7 +1,8 @@
-"""Stands between DVC and local footage: stages depend on a small file with its checksum.
+"""Keeps a small file with the checksum of each local folder of footage.
 
-DVC would walk a folder several times for each stage that names it. The file also stands for the
-footage on machines that lack it, such as a cluster's head.
+Stages depend on that file instead of the folder, which DVC would walk several times for each stage
+that names it. The file also stands for the footage on machines that lack it, such as a cluster's
+head.
 """
 
 from __future__ import annotations
@@ -33,9 +34,10 @@ def content(checksum: str) -> bytes:
 
 
 def local(root: Path, loaded: Params) -> dict[str, str]:
-    """The `source` of each corpus that has a checksum file, by its name.
+    """Map the name of each corpus that gets a checksum file to its `source`.
 
-    The others stay dependencies of DVC: embedded corpora, buckets, and folders that DVC provides.
+    The other corpora stay direct dependencies in DVC: embedded corpora, buckets, and folders that
+    DVC provides.
     """
     return {
         name: corpus.source
@@ -97,7 +99,10 @@ def write(root: Path, corpus: str, data: bytes) -> None:
 
 
 def _comes_from_dvc(root: Path, folder: Path) -> bool:
-    """Whether a folder overlaps an output of `dvc add` or of a stage, which must come first."""
+    """Whether a folder is inside, or contains, an output of `dvc add` or of a stage.
+
+    Such a folder stays a direct dependency, so that DVC makes it before any stage reads it.
+    """
     if not folder.is_relative_to(root):
         return False
     places = [path for path in (folder, *folder.parents) if path.is_relative_to(root)]

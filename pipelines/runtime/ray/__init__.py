@@ -1,10 +1,26 @@
-"""Everything that talks to Ray, which spreads a stage's work over cores, GPUs and machines.
+"""Runs a stage's work on Ray, which spreads it over cores, GPUs and machines.
 
-Read `cluster.py` first: it starts or joins a cluster. Work on clips goes through `pool.py`, and
-`store_builder.py` turns its results into clip stores. Trainings go through `trainer.py`, with the
-number of workers from `sizing.py`.
+Read `cluster.py` first: it starts or joins a cluster. `sizing.py` chooses the number and size of the
+workers, and `gpus.py` waits for their GPUs. The stage's own process is called the driver.
 
-The stage's own process is called the driver. Workers on other machines cannot see its disk, so they
-get its files through `driver.py`, from the DVC remote if possible (`dvc_remote.py`), and keep copies
-in `file_cache.py`.
+Work on clips goes through `pool.py`:
+
+- `pool_actor.py` is one worker of the pool, and `task_errors.py` reads the errors that Ray reports.
+- `store_builder.py` turns the results into clip stores, whose files `shard_assembly.py` joins.
+  `saved_results.py` keeps small results, such as scores, so that an interrupted stage can resume.
+- `ordered.py` yields the results of a long sequence of tasks in their order.
+
+Trainings go through `trainer.py`:
+
+- `failures.py` decides whether to try again after the workers have stopped.
+- `checkpoint_copies.py` copies checkpoints to object storage.
+- `training_log.py` carries progress and curves to the driver. `outbox.py` keeps the curves while
+  MLflow does not answer.
+
+Workers on other machines cannot see the driver's disk. They get its files through `driver.py`, from
+the DVC remote if possible (`dvc_remote.py`), and keep copies in `file_cache.py`.
+
+Three small files stand alone: `worker_calls.py` calls one function on a worker's machine,
+`devices_used.py` records the devices that a run has used, and `periodic.py` repeats work in the
+background.
 """

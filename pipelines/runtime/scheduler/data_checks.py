@@ -36,7 +36,9 @@ def check(root: Path, loaded: params.Params, stages: Iterable[str]) -> None:
 
 
 def motions(root: Path, loaded: params.Params, name: str) -> dict[str, str]:
-    """The motion of a corpus's clips by name, if a protocol needs it and the corpus lacks it.
+    """Return each clip's class of motion by the clip's name.
+
+    It is only looked up if a protocol needs it and the corpus does not provide it.
 
     Raises:
         VSRError: the corpus is not Vimeo-90K, or see `motion.published`.

@@ -191,7 +191,7 @@ class LineDisplay:
             self._print(f"[{stage}] {row.last_line}")
 
     def _show_start(self, stage: str) -> None:
-        """Only a live table shows that a stage has started."""
+        """Show that a stage has started. Plain lines leave this out; `TableDisplay` redraws."""
 
     def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
         result = f": {_shorten(stage, result)}" if result else ""

@@ -46,7 +46,11 @@ class Times:
         self._overhead = _numbers(path.with_suffix(".overhead.json"))
 
     def record(self, stage: str, seconds: float, working: float | None = None) -> None:
-        """Store how long a stage took. If `working` is given, only those seconds grow with its work."""
+        """Store how many `seconds` a stage took.
+
+        `working` is the part of them that grows with the stage's work, such as a training's steps.
+        The rest counts as a fixed overhead. Without it, all seconds grow.
+        """
         self._seconds[stage] = round(seconds, 1)
         self._path.parent.mkdir(exist_ok=True)
         write(self._path, f"{json.dumps(self._seconds, indent=0, sort_keys=True)}\n".encode())

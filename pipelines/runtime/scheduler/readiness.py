@@ -1,7 +1,7 @@
 """Checks up front that stages have their networks and weights, as earlier stages may take days.
 
-`python -m pipelines.runtime.scheduler.readiness STAGE …` runs the check in a separate process, because it
-imports torch.
+`vsr repro` runs the check in a separate process, because it imports torch: `python -m
+pipelines.runtime.scheduler.readiness STAGE …`.
 """
 
 from __future__ import annotations
@@ -146,6 +146,7 @@ def _check_own_prior(loaded: Params, name: str) -> None:
 
 
 def _check_entry(loaded: Params, group: str, name: str) -> None:
+    """Check that the weights, network or encoder of one entry of params.yaml are usable."""
     if group == "degradations":
         for step in all_steps(loaded.recipes.get(name, [])):
             step.check()

@@ -366,7 +366,10 @@ def _select_stages(
 
 
 def _missing_footage(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:
-    """The reason for each stage whose footage is missing; without `skip`, that is a `VSRError`."""
+    """With `skip`, return the reason for each stage whose footage is missing.
+
+    Without it, missing footage raises `VSRError`.
+    """
     if not skip:
         stages.check_inputs(todo)
     return stages.missing_inputs(todo) if skip else {}

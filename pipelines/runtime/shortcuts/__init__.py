@@ -1,8 +1,21 @@
 """All patches of private parts of DVC and Ray. `is_known` guards them against other versions.
 
-Three correct behaviour: `dvc_experiments` makes `--set-param` and sweeps work, and `loopback`
-and `rendezvous` keep local ports on 127.0.0.1, on any version. The others save time and change no
-result; `VSR_SHORTCUTS=0` switches them off.
+Four patches correct behaviour:
+
+- `dvc_experiments.py` makes `dvc exp run --set-param` and sweeps work.
+- `dvc_verify.py` makes `dvc pull` check downloads from remotes that are defined outside the workspace.
+- `loopback.py` and `rendezvous.py` keep local ports on 127.0.0.1, on any version of Ray.
+
+The others save time and change no result; `VSR_SHORTCUTS=0` switches them off. Of these, read
+`fork_server.py` first.
+
+- `fork_server.py` starts stages and Ray's workers by forking a process that has already imported
+  the libraries. `fork_client.py` asks it for such a process.
+- `local_ray.py` and `ray_train.py` start Ray and Ray Train without the services that go unused.
+- `dvc_command.py` reads and writes only one stage's entry of dvc.lock, `dvc_params.py` parses each
+  params file only once, and `dvc_stage.py` reads a stage without waiting for DVC's lock.
+
+`vsr_dvc.pth` is installed with the package, and makes Python run `vsr/_startup.py` before `dvc`.
 benchmarks/README.md has the work that each avoids, and the time that it saves.
 """
 

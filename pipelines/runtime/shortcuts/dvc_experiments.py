@@ -10,7 +10,7 @@ every entry that shares it, and all merge keys are expanded. With the patches, D
 without shared objects, and `yaml_editor` writes the difference into the text.
 
 Other DVC projects are not affected. Without the patches, the stage `code` refuses a file that DVC
-has rewritten (see `experiments.py`).
+has rewritten (see `hooks/experiments.py`).
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ class LeanTrainer(TorchTrainer):
     """A `TorchTrainer` without two helper processes and without a Ctrl-C handler.
 
     One process serves Ray's datasets. The other cleans up after a dead controller but needs the
-    dashboard, so `trainer.py` does that instead. For the handler, see `trainer._fit`.
+    dashboard, so `ray/trainer.py` does that instead. For the handler, see `trainer._fit`.
     """
 
     def _create_default_callbacks(self) -> list[object]:

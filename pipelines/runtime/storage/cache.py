@@ -86,7 +86,10 @@ class Cache:
         return [file.parent.name + file.name for file in Path(self._objects.path).glob("??/[!.]*")]
 
     def check(self, md5: str) -> bool:
-        """Whether the cache has a file whole. A damaged one is deleted, or DVC would reuse it."""
+        """Whether the cache has an intact file with this MD5.
+
+        A damaged file is deleted, because DVC would otherwise reuse it.
+        """
         if has_md5(self.path(md5), md5):
             return True
         if self.path(md5).exists():
@@ -125,12 +128,12 @@ class Cache:
         return {output / entry["relpath"]: entry["md5"] for entry in listed}
 
     def fetch_output(self, md5: str) -> bool:
-        """Like `fetch`, for all files of an output."""
+        """Download the files of an output that the cache lacks, and return whether it has all now."""
         files = self.files(Path(), md5)
         return files is not None and self.fetch(files.values())
 
     def add(self, source: Path, md5: str) -> bool:
-        """Copy a file into the cache if it has this MD5, and return whether it has."""
+        """Copy a file into the cache if its content has this MD5, and return whether it does."""
         return source.is_file() and self._store(md5, partial(shutil.copyfile, source))
 
     def add_bytes(self, content: bytes, md5: str) -> bool:

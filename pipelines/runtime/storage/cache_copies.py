@@ -1,4 +1,4 @@
-"""How often a workspace's disk holds each output: DVC's cache may keep a copy of its own."""
+"""Counts the copies of each output on a workspace's disk, since DVC's cache may hold a second."""
 
 from __future__ import annotations
 

@@ -56,7 +56,9 @@ def session(root: Path) -> Iterator[None]:
 
 
 def report(name: str | None, line: str) -> None:
-    """Show a line about a repair, through the driver of the session `name` if one is given."""
+    """Print a line about a repair. A worker passes its session's `name`, so that the driver prints
+    it.
+    """
     if name is None:
         return log.warning(line)
     checks.folder(name).mkdir(parents=True, exist_ok=True)
@@ -126,7 +128,7 @@ def _recorded_md5(root: Path, stored: Cache, path: Path) -> str | None:
 
 
 def _known_md5(root: Path, stored: Cache, path: Path) -> str | None:
-    """The MD5 that DVC takes a file to have; None if it is missing, or was edited since."""
+    """Return the MD5 that DVC remembers for a file; None if it is missing, or was edited since."""
     if path.is_symlink():  # under `cache.type symlink`, the target's path spells it
         target = path.resolve()
         md5 = target.parent.name + target.name

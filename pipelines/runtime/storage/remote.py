@@ -1,7 +1,8 @@
-"""Downloads single stages from the DVC remote, while others run. `uploads.py` is the other way.
+"""Downloads the outputs of single stages from the DVC remote, while other stages run.
 
-`dvc repro --pull` downloads the whole run cache in every call. This module calls the parts of DVC
-beneath it, if `usable`. Otherwise `vsr repro` falls back on that command.
+`dvc repro --pull` downloads the whole run cache in every call. So this module calls DVC's internals
+directly, if DVC has the expected version (`usable`). Otherwise `vsr repro` falls back on that
+command. Uploads are in `uploads.py`.
 """
 
 from __future__ import annotations
@@ -86,7 +87,10 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
 
 
 def _pull_run_cache(repo: Repo) -> None:
-    """Download the run cache. DVC only logs an entry that fails, and its stage would run again."""
+    """Download the remote's run cache, and raise an error if an entry cannot be downloaded.
+
+    DVC itself only logs such a failure, and the entry's stage would then run again.
+    """
     for key, name in repo.stage_cache.pull(None):
         if not Path(repo.stage_cache.cache_dir, key[:2], key, name).is_file():
             raise ConnectionError("the download of the run cache broke off")

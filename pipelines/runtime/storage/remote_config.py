@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 
 
 def unverified(root: Path) -> list[str]:
-    """The names of the remotes that could state `verify`, and do not.
+    """List the remotes whose configuration lacks the option `verify`, except those on HDFS.
 
     Raises:
         ConfigError: DVC's configuration is invalid.

@@ -37,7 +37,11 @@ _Outputs = frozenset[tuple[str, str]]
 
 
 class Upload(Protocol):
-    """Queues a finished stage. Without `ran`, it is announced only if the remote lacked files."""
+    """A function that queues a finished stage for its upload.
+
+    `ran` is False for a stage that did not run now. Its upload is then only announced if the remote
+    lacked some of its files.
+    """
 
     def __call__(self, stage: str, ran: bool = True) -> None: ...  # noqa: D102
 

@@ -26,7 +26,11 @@ from pipelines.workspace import costs
 
 @dataclass
 class Estimate:
-    """A stage at full size: its duration alone, its seconds on cores and GPUs, and its bytes."""
+    """The forecast for one stage of the whole run.
+
+    `seconds` is its duration if it has the cluster to itself. `cores` and `gpus` are the core
+    seconds and GPU seconds that it uses, and `size` is the bytes of its outputs.
+    """
 
     seconds: float
     cores: float
@@ -36,7 +40,11 @@ class Estimate:
 
 @dataclass(frozen=True)
 class Cluster:
-    """Its cores and GPUs, the stages that run at a time, and the bytes of each node's file cache."""
+    """The size of the cluster that the forecast is for.
+
+    It has `cores` and `gpus` in all, and runs `jobs` stages at a time. `caches` has the bytes that
+    each node's file cache can hold.
+    """
 
     cores: int
     gpus: int
@@ -68,6 +76,7 @@ def of_training(
 
 
 def _add(estimate: Estimate, work: Work, seconds: float, workers: float = 1) -> None:
+    """Add `seconds` of work to an estimate, shared evenly among `workers`."""
     estimate.seconds += seconds / workers
     if work.gpu:
         estimate.gpus += seconds * work.devices
@@ -181,7 +190,10 @@ def _size(root: Path, entry: lockfile.Entry) -> int:
 
 
 def _read_by(training: str, graph: plan.Graph, estimates: Mapping[str, Estimate]) -> float:
-    """The bytes of the stages that a training depends on, with the priors behind its guide."""
+    """Estimate the bytes that a training reads: the outputs of the stages that it depends on.
+
+    A `guide` stage only names a prior, so the stages that the guide depends on count too.
+    """
     priors = (graph[need] for need in graph[training] if plan.kind(need) == "guide")
     return sum(estimates[need].size for need in graph[training].union(*priors) if need in estimates)
 

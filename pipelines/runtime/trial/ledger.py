@@ -44,14 +44,14 @@ def own_file() -> Path | None:
 
 
 def add(file: Path, work: Work) -> None:
-    """Append to a stage's file."""
+    """Append a record of work to a stage's file, which `own_file` names."""
     file.parent.mkdir(exist_ok=True)
     with file.open("a") as lines:
         print(work.model_dump_json(), file=lines)
 
 
 def read(root: Path, stage: str) -> list[Work]:
-    """All that a stage of the trial in `root` has recorded."""
+    """Return the records of work that a stage has written in the trial's workspace `root`."""
     file = root / _FOLDER / stage
     return [*map(Work.model_validate_json, file.read_text().splitlines())] if file.exists() else []
 
@@ -83,9 +83,11 @@ class Stopwatch:
         self._validation = self._lap()
 
     def work(self, devices: int, gpu: bool) -> Work:
-        """The mean of the last eight steps after the first, and the last validation.
+        """Return the time of a step and of a validation, as measured at the end of the training.
 
-        A slow loader delivers four batches at a time, so most steps do not wait for it.
+        The step's time is the mean of the last eight steps, without the first step of all. A single
+        step would mislead: a slow loader delivers four batches at a time, so most steps do not wait
+        for it.
         """
         seconds = statistics.fmean(self._steps[1:] or self._steps or [0.0])
         return Work(seconds=seconds, devices=devices, gpu=gpu, validation=self._validation)

@@ -47,7 +47,11 @@ def names(root: Path, loaded: Params, corpus: str, clips: Sequence[SourceClip]) 
 
 
 def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
-    """Make a stage's stores from those of the real workspace, if the corpus is `INGESTED`."""
+    """In a trial, fill a stage's stores with a sample of the real workspace's ingested clips.
+
+    This serves a corpus whose footage is not on this machine, and whose source is therefore set to
+    `INGESTED`. Returns False, and does nothing, in all other cases.
+    """
     if not ledger.is_trial() or loaded.corpora[corpus].source != INGESTED:
         return False
     real = experiments.original(stage.root)
@@ -67,10 +71,11 @@ def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
 
 
 def factor(root: Path, corpus: str, split: str | None = None) -> float:
-    """How many times the trial's sample a corpus is, or one split of it; 1 if it has no such clips.
+    """Return how many times larger a corpus, or one split of it, is than the trial's sample.
 
-    It counts frames, or clips for videos, whose length is unknown before they are read. Each
-    split counts by the pixels of its sample, since splits may differ in their frame size.
+    The factor is 1 if there are no such clips. It counts frames, or clips for videos, whose length
+    is unknown before they are read. Each split is weighted by the pixels of its sample, since
+    splits may differ in their frame size.
     """
     whole, taken = json.loads((root / _FOLDER / corpus).read_text())
     pixels: Counter[str] = Counter()

@@ -100,7 +100,11 @@ def _create(root: Path, scratch: Path, loaded: Params) -> None:
 
 
 def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
-    """The contents of a workspace's params.yaml and recipes for a trial, by path."""
+    """Return the contents of params.yaml and the recipe files for a trial, by path.
+
+    Trainings are cut to `STEPS`, unused recipes and profiles are dropped, and the paths of footage
+    are made absolute.
+    """
     files = (Path("params.yaml"), params.FILES["recipes"], params.FILES["methods"])
     tree, recipes, methods = (_copy_without_aliases(yaml_files.read(root / file)) for file in files)
     # With their aliases written out, all recipes would take each stage seconds to parse.
@@ -140,7 +144,11 @@ def _used_profiles(methods: dict[str, Any], loaded: Params) -> dict[str, Any]:
 
 
 def _shorten(training: dict[str, Any]) -> None:
-    """Cut a recipe to `STEPS`, in place. Parameters that it thaws later are thawed within them."""
+    """Cut a training recipe to `STEPS` steps, in place.
+
+    Weights that the recipe unfreezes later are unfrozen within those steps, so that the trial
+    covers that too.
+    """
     whole = int(training["iterations"])
     training.pop("inherits", None)
     training |= {"iterations": min(whole, STEPS), "validate_every": STEPS, "periods": None}

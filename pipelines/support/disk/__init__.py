@@ -1,6 +1,6 @@
 """Writes, checks and downloads files.
 
-Read `atomic.py` first: every output goes through it, so that none is ever half-written.
+Read `atomic.py` first: it publishes an output completely or not at all.
 
 - `digests.py` hashes files. `checks.py` makes sure that a stage checks each stored file only once.
 - `downloads.py` fetches files over HTTP, and resumes an interrupted download.

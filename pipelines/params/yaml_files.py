@@ -20,6 +20,8 @@ MAX_VALUES = settings.MAX_YAML_VALUES.default
 _BYTES_PER_VALUE = 4
 """A file's size limit in bytes is this multiple of its limit on the number of values."""
 
+_WITH_EXPONENT = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)[eE][-+]?\d+")
+
 
 class _TooManyValues(Exception):
     """A text exceeds the limit on values once its aliases are expanded."""
@@ -96,9 +98,30 @@ def read(path: Path) -> dict[str, object]:
 def _parse(text: str, most: int) -> object:
     loader = _Loader(text)
     node = loader.get_single_node()
-    if node is not None and _values(node, {}, most) > most:
+    if node is None:
+        return None
+    if _values(node, {}, most) > most:
         raise _TooManyValues
-    return None if node is None else loader.construct_document(node)
+    _tag_numbers(node, in_options=False)
+    return loader.construct_document(node)
+
+
+def _tag_numbers(node: yaml.Node, in_options: bool) -> None:
+    """Mark each unquoted value such as `1e-3` below a key `options` as a number, as DVC reads it.
+
+    PyYAML follows YAML 1.1, where that is text. The schemas convert all other keys by their types,
+    and need such text to stay as it is: the checksum `1234e567` is no number.
+    """
+    if isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            _tag_numbers(value, in_options or key.value == "options")
+    elif isinstance(node, yaml.SequenceNode):
+        for item in node.value:
+            _tag_numbers(item, in_options)
+    elif in_options and isinstance(node, yaml.ScalarNode):
+        is_quoted = bool(node.style)
+        if not is_quoted and _WITH_EXPONENT.fullmatch(node.value):
+            node.tag = "tag:yaml.org,2002:float"
 
 
 def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:

@@ -136,6 +136,21 @@ def differences(params: Params, claim: Claim) -> list[str]:
     return lines + list(_other_seeds(params, claim))
 
 
+def forgotten_options(params: Params, claim: Claim) -> list[str]:
+    """The network's options, if only one side of a claim has any and the trainings differ too.
+
+    This is what an ablation of a loss looks like if its profile has `inherits`, which copies only
+    the training, and does not repeat the `options`. It then compares two different networks.
+    """
+    one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
+    changed = _changed_keys(one, other)
+    if "method" in changed or not any(key.startswith("training.") for key in changed):
+        return []
+    ours = [key for key in one if key.startswith("options.")]
+    theirs = [key for key in other if key.startswith("options.")]
+    return [] if ours and theirs else ours + theirs
+
+
 def _describe_key(params: Params, key: str, one: Any, other: Any) -> list[str]:
     """Describe a changed key. If a user's code is involved, name the piece that differs."""
     whole = [_describe_change(key, one, other)]

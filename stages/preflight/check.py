@@ -5,6 +5,7 @@ An example is weights that cannot be downloaded.
 
 from __future__ import annotations
 
+import logging
 from argparse import Namespace
 
 from pipelines import params
@@ -15,6 +16,8 @@ from pipelines.params.cells import possible_stores
 from pipelines.runtime.hooks import cells_file
 from pipelines.runtime.scheduler import data_checks, readiness
 from stages.common import ROOT, main
+
+log = logging.getLogger("stages.preflight.check")
 
 
 def run(arguments: Namespace) -> None:
@@ -27,6 +30,13 @@ def run(arguments: Namespace) -> None:
     for key, claim in loaded.claims.items():
         lines = controls.differences(loaded, claim) or ["nothing"]
         print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)
+        if forgotten := controls.forgotten_options(loaded, claim):
+            log.warning(
+                "claim %s compares different trainings, and only one side sets %s: if both should "
+                "have the same network, repeat its `options`, which `inherits` does not copy.",
+                key,
+                ", ".join(forgotten),
+            )
     locations.link_all(ROOT, loaded)
     selection = cells_file.selected(ROOT, loaded)
     selected = selection.stages(loaded)
@@ -39,6 +49,9 @@ def run(arguments: Namespace) -> None:
     for stage in priors:
         print(f"no training or test reads {stage}: to compute it, name it as a target.", flush=True)
     readiness.check(loaded, [each for each in readiness.all_stages(loaded) if each not in priors])
+    if loaded.claims:
+        # `vsr repro` shows a stage's last line as its result, which would tear it from its list.
+        print("found no error in params.yaml, the networks or their weights")
 
 
 if __name__ == "__main__":

@@ -174,3 +174,16 @@ def test_a_claim_can_differ_in_one_piece_of_a_training(change, said):
 def test_an_augmentation_beside_another_difference_is_other_data():
     with pytest.raises(VSRError, match=r"their data \(training.reverse: true"):
         checked(with_training(reverse=True))
+
+
+def test_options_that_only_one_side_of_another_training_has_are_named():
+    def forgotten(made):
+        loaded = checked(made)
+        return controls.forgotten_options(loaded, loaded.claims["width"])
+
+    other_training, same_training = with_training(rate=0.5), tree()
+    assert not forgotten(other_training)
+    for made in other_training, same_training:
+        del made["methods"]["basicvsr"]["wide"]["options"]
+    assert "options.channels" in forgotten(other_training)
+    assert not forgotten(same_training)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import itertools
+import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -38,6 +40,9 @@ from pipelines.support.disk.atomic import atomic_folder
 Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
 """Test pairs, each with its applicable results in the order of the methods."""
 
+_CURVES = "curves.json"
+"""The file of the report that has the values behind its charts of trainings."""
+
 
 def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list[Cell]:
     """Write `report/` atomically in the workspace `root`, from its results.
@@ -51,6 +56,7 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
         VSRError: a result is damaged.
     """
     cells = leaks.marked(load(root / "results") if cells is None else cells, params, root)
+    by_run = _psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
     with atomic_folder(root / "report") as out:
         write(
             params,
@@ -59,9 +65,29 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
             versions(),
             player.read(root),
             preferences.studies(root, params, cells),
-            {cell.method: curves.read(root, str(cell.run_key)) for cell in current(cells)},
+            {cell.method: by_run.get(str(cell.run_key), {}) for cell in current(cells)},
         )
+        if by_run:
+            (out / _CURVES).write_text(json.dumps(by_run, sort_keys=True))
     return cells
+
+
+def _psnr_curves(root: Path, run_keys: set[str]) -> dict[str, Points]:
+    """The PSNR curves of trainings by run key, without the trainings that have none.
+
+    Only the workspace that ran a training has all of its curves. A clone gets these ones from the
+    report that `dvc pull` has fetched, so that writing the report again keeps its charts.
+    """
+    reported = {}
+    with suppress(OSError, ValueError):
+        reported = json.loads((root / "report" / _CURVES).read_bytes())
+    by_run: dict[str, Points] = {}
+    for run_key in run_keys:
+        points = curves.read(root, run_key) or reported.get(run_key, {})
+        for step, values in points.items():
+            if psnr := {name: values[name] for name in values if name.endswith("/psnr")}:
+                by_run.setdefault(run_key, {})[int(step)] = psnr
+    return by_run
 
 
 @dataclass(frozen=True)

@@ -23,6 +23,7 @@ from PIL import Image
 from rich.console import Console
 
 from pipelines import results as reading
+from pipelines.monitoring import curves as kept_curves
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
 from pipelines.report.render import charts, formats, latex, page
@@ -580,6 +581,23 @@ def test_a_curve_on_test_clips_is_not_called_validation(tmp_path: Path, key: str
     styles = charts.series(["basicvsr_bi"], set())
     (chart,) = page._validation_charts(chosen, cells, curves, styles)
     assert chart.shows == "test PSNR"
+
+
+def test_a_clone_keeps_the_curves_of_the_report_that_it_has_pulled(tmp_path: Path) -> None:
+    chosen = fabricated.params(["bi_x4"])
+    fabricated.results(tmp_path / "results", {"basicvsr_bi": "basicvsr"}, ["bi_x4"])
+    points = {step: {"validation/psnr": 20.0 + step, "seconds": 0.1} for step in (2, 10)}
+    kept_curves.write(tmp_path, "key of basicvsr_bi", points)
+
+    def published():
+        page.publish(chosen, tmp_path)
+        return {file.name: file.read_bytes() for file in (tmp_path / "report").rglob("*.*")}
+
+    first = published()
+    assert any(name.endswith("validation-psnr.svg") for name in first)
+    assert b"seconds" not in first["curves.json"]
+    shutil.rmtree(tmp_path / ".vsr")
+    assert published() == first
 
 
 def test_a_column_from_two_versions_of_a_package_has_a_footnote(tmp_path: Path) -> None:

@@ -61,20 +61,24 @@ def markdown(found: Sequence[Finding]) -> str:
 
 
 def as_latex(found: Sequence[Finding]) -> str:
-    """Render the findings as a LaTeX `table`, with their conditions in the caption."""
+    """Render the findings as a LaTeX `table`, with their conditions in the caption.
+
+    The column of published effects is left out if no claim has one.
+    """
     notes = footnotes(found)
-    rows = [
-        latex.row(
-            *map(latex.escape, finding.cells()[:-1]),
-            f"{finding.verdict}{_DAGGER * finding.survives}$^{{{notes[finding.conditions]}}}$",
-        )
-        for finding in found
-    ]
-    header = latex.row(*(latex.escape(column.capitalize()) for column in claims.COLUMNS))
+    grid = [[latex.escape(column.capitalize()) for column in claims.COLUMNS]]
+    for finding in found:
+        verdict = f"{finding.verdict}{_DAGGER * finding.survives}$^{{{notes[finding.conditions]}}}$"
+        grid.append([*map(latex.escape, finding.cells()[:-1]), verdict])
+    alignment = list("llrrrl")
+    if all(finding.published is None for finding in found):
+        for cells in alignment, *grid:
+            del cells[claims.COLUMNS.index("published")]
+    header, *rows = (latex.row(*cells) for cells in grid)
     footer = "".join(f" $^{{{number}}}$~{latex.escape(text)}" for text, number in notes.items())
     holm = f" {_DAGGER}~{latex.escape(claims.HOLM)}" if legend(found) else ""
     caption = latex.escape(claims.METHOD) + holm + footer
-    return latex.floating("claims", caption, "llrrrl", [header, r"\midrule", *rows])
+    return latex.floating("claims", caption, "".join(alignment), [header, r"\midrule", *rows])
 
 
 def as_csv(found: Sequence[Finding]) -> str:

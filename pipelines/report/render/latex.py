@@ -62,9 +62,11 @@ def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
             r"  \centering",
             rf"  \caption{{{caption}}}",
             rf"  \label{{tab:{label}}}",
+            r"  \providecommand{\resizebox}[3]{#3}% with graphicx, a wide table shrinks to fit",
+            r"  \resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%",
             rf"  \begin{{tabular}}{{{alignment}}}",
             *(f"    {line}" for line in (r"\toprule", *lines, r"\bottomrule")),
-            r"  \end{tabular}",
+            r"  \end{tabular}}",
             r"\end{table}",
             "",
         ]

@@ -93,7 +93,7 @@ def draw(
     if fit.has_truth(hr.clip(clip)):
         lr = Store(root / "data" / "lr" / first.corpus / first.degradation).clip(clip)
         whole = hr.frame(clip, fit.spanned(lr)[frame])[:height, :width]
-        tiles.append(_Panel(whole, "ground truth", f"{metric.label} {metric.arrow}"))
+        tiles.append(_Panel(whole, "ground truth", f"scores: {metric.label} {metric.arrow}"))
     if box is None:
         side = pictures.crop_side(height, width)
         top, left = pictures.busiest_window([tile.image for tile in tiles], side)

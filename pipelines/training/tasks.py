@@ -107,7 +107,8 @@ def _initialise(
     notes = []
     if training.initial == "near_base":
         if not isinstance(created.last_layer, Layer):
-            notes.append(Note("it has no layer `last`, so it began with its own initialisation"))
+            unmet = "its recipe has `initial: near_base`, but it has no layer `last`"
+            notes.append(Note(f"{unmet}, so it began with its own initialisation"))
         elif is_foreign(created):
             frozen = tuple(
                 group.prefix for group in training.groups if group.frozen or not group.rate

@@ -3,7 +3,6 @@
 import csv
 import os
 import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -15,7 +14,7 @@ import pytest
 from mlflow import MlflowClient
 
 from pipelines import params
-from pipelines.workspace import creation
+from tests.support.project import Project
 
 FIRST_HOUR, TUTORIAL = "first-hour.md", "tutorial.md"
 
@@ -27,9 +26,22 @@ class Block(NamedTuple):
     code: str
 
 
-def blocks(page):
+SMALLER = {
+    "iterations: 300": "iterations: 4",
+    "iterations: 50": "iterations: 2",
+    "dvc repro ingest@parallax": (
+        "sed -i.bak 's/height: 216, width: 384, frames: 20/height: 128, width: 128, frames: 2/; "
+        "s/train: 12/train: 4/' params.yaml && dvc repro ingest@parallax"
+    ),
+}
+"""What the short form replaces in the pages: fewer steps, and the fewest and smallest clips."""
+
+
+def blocks(page, replaced):
     """A page's blocks of code, without the one that clones the project and runs the demo."""
     text = (params.ROOT / "docs" / page).read_text()
+    for old, new in replaced.items():
+        text = text.replace(old, new)
     found = re.findall(r"(?ms)((?:^[^\n]+\n)+)\n```(\w+)\n(.*?)^```", text)
     return [Block(*each) for each in found if not each[2].startswith("git clone")]
 
@@ -53,10 +65,10 @@ def write(workspace, block):
     file.write_text(text)
 
 
-def follow(page, folder, environment):
+def follow(page, folder, environment, replaced):
     """Follow a page, beginning in `folder`, and return all that its commands print."""
     said = ""
-    for block in blocks(page):
+    for block in blocks(page, replaced):
         if block.language != "sh":
             write(folder, block)
             continue
@@ -91,50 +103,50 @@ def install(folder):
 
 
 @pytest.mark.slow
-def test_the_first_network_takes_a_training_step(tmp_path):
-    """Writes all files of both pages, and runs the one command that needs no videos."""
-    creation.create(tmp_path, creation.params_of(["starter"]).text)
-    for block in blocks(FIRST_HOUR) + blocks(TUTORIAL):
-        if block.language != "sh":
-            write(tmp_path, block)
-    (card,) = (block.code for block in blocks(FIRST_HOUR) if block.code.startswith("vsr card"))
-    command = [Path(sys.executable).with_name("vsr"), *shlex.split(card)[1:]]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
+def test_every_command_of_the_pages_runs(tmp_path):
+    """The short form: tiny clips and a few steps, in this environment and without Ray."""
+    project = Project(tmp_path).share_forks()
+    environment = project.environment | {"PYTHONPATH": str(params.ROOT), "VSR_IN_PROCESS": "1"}
+    said, _ = follow_both(tmp_path, environment, SMALLER)
     convolutions = (3 * 9 + 1) * 32 + (32 * 9 + 1) * 32 + (32 * 9 + 1) * 48
-    assert f"{convolutions + 2:,}" in done.stdout  # each PReLU has one parameter
-    assert params.load(tmp_path / "params.yaml").claims.keys() == {"skip_helps"}
+    assert f"{convolutions + 2:,}" in said  # by `vsr card`; each PReLU has one parameter
 
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_the_pages_end_in_a_trained_network_and_a_verdict(tmp_path):
-    """Runs in a shell in which only a wheel of the project is installed."""
-    spandrel = pytest.importorskip("spandrel")
+    """Runs as typed, in a shell in which only a wheel of the project is installed."""
     scripts = install(tmp_path)
     environment = {
         name: value
         for name, value in os.environ.items()
         if name not in ("PYTHONPATH", "MLFLOW_TRACKING_URI", "RAY_ADDRESS", "OMP_NUM_THREADS")
     } | {"PATH": f"{scripts}{os.pathsep}{os.defpath}", "VSR_OFFLINE": "1"}
+    said, verdict = follow_both(tmp_path, environment, {})
+    assert verdict == "confirmed" and str(params.ROOT) not in said
+
+
+def follow_both(tmp_path, environment, replaced):
+    """Follow both pages and check what they promise. Returns all output, and the verdict."""
+    spandrel = pytest.importorskip("spandrel")
     workspace = tmp_path / "mine"
 
-    said = follow(FIRST_HOUR, tmp_path, environment)
+    said = follow(FIRST_HOUR, tmp_path, environment, replaced)
     assert "My first network" in (workspace / "report" / "index.html").read_text()
     assert (workspace / "restored.mp4").is_file()
     log_of_training = workspace / ".vsr" / "logs" / "train@tiny.log"
     trained_at = log_of_training.stat().st_mtime
 
-    said += follow(TUTORIAL, workspace, environment)
-    assert "options.skip: unset, instead of false" in said and str(params.ROOT) not in said
+    said += follow(TUTORIAL, workspace, environment, replaced)
+    assert "options.skip: unset, instead of false" in said
     assert log_of_training.stat().st_mtime == trained_at
     with (workspace / "report" / "claims.csv").open() as file:
         (row,) = csv.DictReader(file)
-    assert row["verdict"] == "confirmed"
     assert "The skip connection helps" in (workspace / "report" / "index.html").read_text()
     client = MlflowClient(f"sqlite:///{workspace}/mlflow.db")
     (run,) = client.search_runs([client.get_experiment_by_name("vsr/claims").experiment_id])
-    assert (run.info.run_name, run.data.tags["vsr.verdict"]) == ("skip_helps", "confirmed")
+    assert (run.info.run_name, run.data.tags["vsr.verdict"]) == ("skip_helps", row["verdict"])
     assert run.data.metrics["effect"] == pytest.approx(float(row["effect"]))
     assert "swin" in (workspace / "report" / "index.html").read_text()
     assert spandrel.ModelLoader().load_from_file(workspace / "swin.pth").architecture.id == "SwinIR"
+    return said, row["verdict"]

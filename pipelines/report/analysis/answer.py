@@ -15,6 +15,7 @@ from pipelines.params import Params
 from pipelines.report.analysis import facts, tables, titles
 from pipelines.report.analysis.overview import by_clip, difference
 from pipelines.report.analysis.statistics import (
+    FEWEST,
     MOST,
     Difference,
     Spread,
@@ -114,6 +115,11 @@ class Answer:
     def level(self) -> tuple[str, ...]:
         """The methods whose difference from the best one is not significant."""
         return tuple(contender.method for contender in self.ranked[1:] if contender.near(self.best))
+
+    @property
+    def has_too_few_clips(self) -> bool:
+        """Whether the pair has so few clips that no difference counts as significant."""
+        return self.second.behind is not None and self.second.behind.clips < FEWEST
 
     def _faster(self) -> Iterator[tuple[Contender, Difference, float]]:
         """The methods that are faster than the best, each with its loss and its share of the time.
@@ -389,6 +395,8 @@ def sentence(found: Sequence[Answer]) -> str:
         text += f", at {facts.duration(best.cell.timing.seconds_per_frame)} per frame"
     if first.level:
         text += f"; its lead over {briefly(first.level)} is not significant"
+        if first.has_too_few_clips:
+            text += f", as that takes at least {FEWEST} test clips"
     elif first.second.behind:
         text += (
             f"; {first.second.named} is next, "

@@ -17,7 +17,7 @@ from rich.text import Text
 from pipelines.params import Step
 from pipelines.report.analysis import answer, facts, recipes, tables
 from pipelines.report.analysis.answer import Answer, Contender
-from pipelines.report.analysis.statistics import LEVEL
+from pipelines.report.analysis.statistics import FEWEST, LEVEL
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.results import Cell
 
@@ -164,6 +164,8 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
         WORSE: "the runner-up, whose gap to the best method is significant",
         RECOMMENDED: f"faster than the best, and at most {margin} worse",
     }
+    if any(ranking.has_too_few_clips for ranking in found):
+        meanings[MAYBE_EQUAL] += f",\nas is every gap on fewer than {FEWEST} test clips"
     legend = {place: meaning for place, meaning in meanings.items() if place in places}
     if not all(has_reference):
         legend["gain"] = f"empty where {found[0].reference} has no score"

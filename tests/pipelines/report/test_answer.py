@@ -132,6 +132,17 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     )
 
 
+def test_a_large_gap_on_two_clips_says_why_it_is_not_significant(params, cells):
+    for cell in cells:
+        for scores in cell.protocols.values():
+            scores.clips.popitem()
+    (one,) = answer.answers(tables.tested_pairs(params)[:1], ["bicubic", "basicvsr_bi"], cells)
+    assert "not significant, as that takes at least 3 test clips" in answer.sentence([one])
+    console = Console(file=io.StringIO(), width=80)
+    console.print(answer.terminal([one], 80))
+    assert "as is every gap on fewer than 3 test clips" in console.file.getvalue()
+
+
 def test_the_legend_names_a_machine_once_and_each_name_has_a_line(params, cells):
     def with_passes(found, window):
         timing = found.best.cell.timing.model_copy(update={"window": window})

@@ -49,6 +49,16 @@ def install() -> None:
     _patch_running()
     _patch_table()
     _patch_applying()
+    for name in "dvc_data.hashfile.checkout", "dvc_data.index.checkout":
+        logging.getLogger(name).addFilter(_is_worth_showing)
+
+
+def _is_worth_showing(record: logging.LogRecord) -> bool:
+    """False for DVC's warning that an output which was never computed "won't be created".
+
+    It concerns DVC's checkout before the stages run, but reads as if a point's weights were lost.
+    """
+    return not str(record.msg).startswith("No file hash info found")
 
 
 def _patch_queueing() -> None:

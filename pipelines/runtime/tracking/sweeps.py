@@ -35,7 +35,8 @@ def log(point: Point, root: Path, loaded: Params) -> None:
     for record in records:
         run = _run_of(record, loaded)
         run.add_params(point.values)
-        run.tag({_TAG + sweep: point.name})
+        # Charts label a run with its name, which would be the same for all points.
+        run.tag({_TAG + sweep: point.name, "mlflow.runName": f"{point.name} ({record['name']})"})
     views.save_comparison(
         stage_runs.METHODS,
         f"sweep-{sweep}",

@@ -227,6 +227,7 @@ def test_the_sweep_of_the_docs_chooses_on_validation_clips(tmp_path, monkeypatch
 
     queued, ran, _ = (project.run(*words) for words in commands("docs/sweeps.md", "--queue"))
     assert "warning" not in queued and "restore@" not in ran
+    assert "won't be created" not in ran
     rates = {"rate-1": "0.0003", "rate-2": "0.001", "rate-3": "0.003"}
     table = csv.DictReader(project.run("dvc", "exp", "show", "--csv").splitlines())
     rows = {row["Experiment"]: row for row in table if row["Experiment"] in rates}
@@ -245,6 +246,7 @@ def test_the_sweep_of_the_docs_chooses_on_validation_clips(tmp_path, monkeypatch
     for run, tags in tracking.find_runs("vsr/methods", "tags.`vsr.sweep.rate` LIKE '%'").items():
         data, name = client.get_run(run.id).data, tags["vsr.sweep.rate"]
         assert data.params["basicvsr.small.training.rate"] == rates[name]
+        assert client.get_run(run.id).info.run_name == f"{name} (basicvsr_holidays)"
         logged[name] = client.get_metric_history(run.id, "validation/psnr")[-1].value
     assert logged == pytest.approx(scores)
 

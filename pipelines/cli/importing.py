@@ -77,6 +77,6 @@ def import_options(
         print(f"{summary.every_key(result.account)}\n")
     print(summary.verdict(result.account))
     if not dry:
-        print(
-            "\nNext:\n  vsr repro --trial    # finds errors on a few clips, and forecasts the time"
-        )
+        print("\nNext:")
+        print(f"  vsr repro {result.name} --trial    # finds errors, and forecasts the time")
+        print(f"  vsr repro {result.name}")

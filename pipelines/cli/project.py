@@ -293,6 +293,8 @@ def ui(
         "--workers",  # each one imports MLflow again, and there is one reader
         "1",
     ]
+    # A line for each request would scroll the addresses off the screen.
+    os.environ.setdefault("UVICORN_ACCESS_LOG", "false")
     os.execv(sys.executable, command)
 
 

@@ -75,7 +75,11 @@ class LongClip:
         except Exception as error:
             if not is_foreign(network):
                 raise
-            show([Note(f"not validated on a long clip: {foreign.explain(error)}", "warning")])
+            skipped = (
+                "the training succeeded, but its extra check for drift on a long clip is skipped, "
+                f"as the network does not run on a CPU with frames of up to {_SIDE}×{_SIDE} pixels"
+            )
+            show([Note(f"{skipped}: {foreign.explain(error)}", "warning")])
             return None
 
     @torch.no_grad()

@@ -5,7 +5,7 @@ Nothing here computes a result, so an edit of this package outdates none. Read `
 first: it is `vsr repro`, and leads to most other parts.
 
 - Before the stages: `hooks/` brings a workspace's generated files up to date, `dependencies/` writes
-  the fingerprints of the code, and `dvc/` finds the outdated stages. `scheduler/` runs those.
+  the fingerprints of the code, and `dvc/` finds the stale stages. `scheduler/` runs those.
 - Inside a stage: `reuse/` looks for finished work. `placement.py` and `resources.py` choose where
   the rest runs, either in the stage's own process (`workers.py`) or on a cluster (`ray/`).
 - After a stage: `storage/` keeps, checks and uploads its outputs, and `tracking/` logs it to MLflow.

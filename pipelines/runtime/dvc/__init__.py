@@ -3,7 +3,7 @@
 Read `lineage.py` first. Every stage uses it to read its own params and inputs, and to name its work
 folder.
 
-- `stage_graph.py` builds DVC's whole graph and says which stages are outdated. `definitions.py`
+- `stage_graph.py` builds DVC's whole graph and says which stages are stale. `definitions.py`
   reads single stages, which is much faster. `stage_name.py` parses a name such as `train@tiny`.
 - `lockfile.py` reads and writes dvc.lock, which has the last run of each stage. `run_cache.py` adds
   the earlier runs.

@@ -7,6 +7,7 @@ first: `vsr/_startup.py` calls it for every `dvc` command that reads a workspace
   resolves git's conflicts in that file and in dvc.lock.
 - `sources.py` keeps a small file with the checksum of each folder of footage, on which the stages
   depend instead of the folder. `folder_hash.py` computes that checksum.
-- `report_state.py` makes DVC rerun the report for causes that cannot be among its dependencies.
+- `report_state.py` makes DVC rerun the report when results become outdated or current, when
+  votes change, or when MLflow lags behind.
 - `experiments.py` prepares the temporary copy in which `dvc exp run` runs an experiment.
 """

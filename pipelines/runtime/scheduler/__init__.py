@@ -1,4 +1,4 @@
-"""`vsr repro`: runs DVC's outdated stages in parallel, which `dvc repro` cannot do.
+"""`vsr repro`: runs DVC's stale stages in parallel, which `dvc repro` cannot do.
 
 Read `repro.py` first. It uses the other files in this order:
 

@@ -7,7 +7,7 @@ Read `optimisers.py` first: it runs the built-in optimisers for a `Learner`.
 - `own_optimiser.py` and `own_schedule.py` run a user's optimiser and scheduler. `own_state.py`
   saves their state.
 - `capabilities.py` finds out what a user's optimiser can do, by trying it on a few numbers.
-- `muon.py` is a built-in optimiser that PyTorch lacks for convolutions.
+- `muon.py` is the optimiser Muon, also for convolutions. PyTorch's takes only 2-D parameters.
 - `sharding.py` saves and loads the state of an optimiser that several workers share.
 - `selection.py` keeps the best weights by validation, and stops a training early.
 """

@@ -34,7 +34,8 @@ class Branch:
         default: the name of the repository's default branch. Aliases and runs that name no branch,
             such as those of release 0.8, belong to that one.
         former_names: the names that it had before `git branch --move`.
-        deleted: for the default branch, the branches that this clone once had. It inherits from them.
+        deleted: the branches that this clone once had and that are gone. Only the default branch
+            lists them, because it takes over their aliases and runs.
     """
 
     name: str
@@ -48,7 +49,7 @@ class Branch:
         return [self.name, *self.former_names, *self.deleted]
 
     def to_json(self) -> str:
-        """The value of `VSR_BRANCH` with which `current` returns this branch."""
+        """Encode the branch for `VSR_BRANCH`, from which `current` reads it in another process."""
         return json.dumps(asdict(self))
 
 

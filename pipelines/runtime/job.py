@@ -5,8 +5,8 @@ code.zip if the workspace has no code of its own. It uses only the standard libr
 out the project itself.
 
 It checks out the commit, downloads results that the DVC remote already has, reproduces the rest,
-uploads each stage when it ends, and prints the new dvc.lock as its last line. The secrets that this needs
-are in the environment of the cluster.
+uploads each stage when it ends, and prints the new dvc.lock as its last line. The secrets that this
+needs are in the environment of the cluster.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ RESULT = "dvc.lock:"
 """The prefix of the last line of a job's log, which carries the compressed dvc.lock."""
 
 OWN_CODE = "own-code.lock:"
-"""The prefix of the line before it, with the record of the files that the user's code has opened."""
+"""The prefix of the line before `RESULT`, which lists the files that the user's code has opened."""
 
 CODE = "code.zip"
 """The archive of this project's packages, sent if the commit does not contain them."""

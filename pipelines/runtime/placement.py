@@ -82,9 +82,15 @@ def choose_placement(
 
 
 def on_worker(function: Callable[[], T], reserve: bool = False) -> T:
-    """Call a function that builds a network: on a worker of the user's cluster, else right here.
+    """Call a function that builds a network, and return its result.
 
-    With `reserve`, it runs the network too, and waits for a GPU of its own if Ray has any.
+    If the user has set a Ray cluster, the function runs on one of its workers, which have the GPUs
+    and packages that networks need. Otherwise it runs in this process.
+
+    Args:
+        function: must be picklable.
+        reserve: set it if the function also runs the network. The call then waits for a GPU of its
+            own if Ray has any, even on the local cluster that parallel stages share.
     """
     shares_gpu = reserve and os.environ.get("RAY_ADDRESS") and not settings.IN_PROCESS.get()
     if _is_local() and not (shares_gpu and may_use_gpu()):
@@ -96,7 +102,10 @@ def on_worker(function: Callable[[], T], reserve: bool = False) -> T:
 
 
 def one_connection() -> AbstractContextManager[None]:
-    """Stay connected to the user's cluster, so that calls of `on_worker` can share a process."""
+    """Return a context manager that stays connected to the user's Ray cluster, if there is one.
+
+    Several calls of `on_worker` in its block can then share a worker process.
+    """
     if _is_local():
         return nullcontext()
     from pipelines.runtime.ray import cluster
@@ -105,11 +114,15 @@ def one_connection() -> AbstractContextManager[None]:
 
 
 def is_foreign(method: str) -> bool:
-    """Whether a method runs the code of a user or of spandrel. It is not imported."""
+    """Whether a method's network is code from outside this project: a user's, or spandrel's.
+
+    The answer comes from the method's name and the files in `models/`, so nothing is imported.
+    """
     return method == "image" or not (checkout.CODE / "models" / f"{method}.py").is_file()
 
 
 def _is_local() -> bool:
+    """Whether work stays on this machine: without Ray, or on a cluster that vsr has started."""
     address = os.environ.get("RAY_ADDRESS", "")
     return settings.IN_PROCESS.get() or address in ("", settings.OWN_CLUSTER.get())
 

@@ -25,5 +25,9 @@ def parallel_stages() -> int:
 
 
 def wanted_gpus() -> int | None:
-    """The number of GPUs that `VSR_GPUS` requests: 0 for the CPU, None for those available."""
+    """The number of GPUs that `VSR_GPUS` requests.
+
+    0 means that networks run on the CPU. None means that the variable is unset, so that they use
+    whatever GPUs there are.
+    """
     return settings.GPUS.get()

@@ -122,7 +122,10 @@ class Submission:
 
     @property
     def key(self) -> str:
-        """An identifier of the work, independent of the number of parallel stages or workers."""
+        """An identifier of the work, by which a repeated `vsr submit` finds the earlier job.
+
+        It does not depend on the number of parallel stages or workers.
+        """
         code = [(name, hashlib.sha256(content).hexdigest()) for name, content in self.code.items()]
         identity = json.dumps(
             [
@@ -154,6 +157,9 @@ def submission(
     environment: Mapping[str, str] = os.environ,
 ) -> Submission:
     """Build the submission for the current state of a repository, including uncommitted edits.
+
+    `targets` and `jobs` are the arguments of the job's `vsr repro`. Of the `environment`, only the
+    variables in `FORWARDED` are sent.
 
     Raises:
         VSRError: the repository has no commit or no default DVC remote, or an address contains a

@@ -34,7 +34,10 @@ Worker = Callable[[Job], Iterator[Result]]
 
 @dataclass(frozen=True)
 class SizedTask(Generic[Result]):
-    """Work for `ray.ordered.Workers.chain` that states what it needs.
+    """A task for `ray.ordered.Workers.chain` that states the size of its results.
+
+    The size lets `chain` limit the disk space of waiting results. Such a task can also continue
+    from a state that the task before it returned.
 
     Attributes:
         run: yields the results. It is picklable. A generator may return a state for the next task.
@@ -76,10 +79,10 @@ def run_here(
     native: bool = False,
     ahead: bool = False,
 ) -> None:
-    """Process every clip in this process, with the results, progress and errors of `pool.run`.
+    """Like `pool.run`, but processes every clip in this process, without Ray.
 
     With `ahead`, several clips are processed at a time in threads. Their results wait in memory, so
-    they must be small. See `pool.run` for the other arguments.
+    they must be small. See `pool.run` for the other arguments, and for the errors.
     """
     if not jobs:
         return
@@ -164,13 +167,19 @@ class ClipCount:
 
 
 def reason(error: Exception, trace: str) -> str:
-    """Why a worker failed, in one line. `trace` is the text of the error's traceback, and is logged."""
+    """Say in one line why a worker failed, and log its traceback `trace` for debugging."""
     log.debug("a worker failed:\n%s", trace)
     return str(error) if isinstance(error, VSRError) else mistake(error, trace)
 
 
 def failed(label: str, failures: Mapping[str, str], total: int) -> VSRError:
-    """Build the error that reports `failures`, the reason by clip name, out of `total` clips."""
+    """Build the error that lists the failed clips of a stage.
+
+    Args:
+        label: the prefix of the message, as in the progress lines.
+        failures: the reason for each failed clip, by its name.
+        total: the number of all clips, failed or finished.
+    """
     finished = f"{total - len(failures)} of {total} finished"
     if len(set(failures.values())) == 1:
         clip, why = next(iter(failures.items()))

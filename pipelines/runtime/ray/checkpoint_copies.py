@@ -114,6 +114,7 @@ def _upload(checkpoint: Path, store: Any, copy: str) -> None:
 
 
 def _version(checkpoint: Path) -> int | None:
+    """The checkpoint's modification time, which shows when it is replaced; None if missing."""
     return checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
 
 

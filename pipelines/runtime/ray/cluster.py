@@ -246,9 +246,10 @@ def preflight() -> None:
 
 
 def _has_node_here(port: str) -> bool:
-    """Whether a raylet of this machine has its head at this port.
+    """Whether this machine runs a node of the Ray cluster whose head listens on `port`.
 
-    Ray finds a driver's node among the processes too. The host may have several names.
+    It looks for the node's `raylet` process, as Ray itself does. Only the port is compared, because
+    the head's host may have several names.
     """
     for process in psutil.process_iter(["name", "cmdline"]):
         if process.info["name"] != "raylet":

@@ -101,7 +101,10 @@ class Driver:
         os.environ[VARIABLE] = os.pathsep.join(map(str, self.weights))
 
     def repair(self, path: Path) -> bool:
-        """Call `integrity.repair` on the driver's node."""
+        """Have the driver's node restore a damaged file; return whether it is intact now.
+
+        See `integrity.repair`.
+        """
         return self.call(integrity.repair, self.root, path, self.session)
 
     def call(self, function: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
@@ -131,9 +134,13 @@ class Driver:
             yield self._result(call)
 
     def write(self, source: Path, target: Path) -> None:
-        """Copy a file to the driver's node in chunks, so that it never has to hold the whole file.
+        """Copy the local file `source` to the path `target` on the driver's node.
 
-        Raises like `read`.
+        The file travels in chunks, so neither side holds all of it in memory.
+
+        Raises:
+            VSRError: the node is lost.
+            OSError: the file cannot be read or written, or it arrived damaged.
         """
         starts = range(0, source.stat().st_size or 1, CHUNK_BYTES)
         calls = (

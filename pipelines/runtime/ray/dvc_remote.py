@@ -56,7 +56,10 @@ def trial_address(root: Path) -> str | None:
 
 
 def fault(address: str) -> str | None:
-    """Request a `trial_address`, and return why this node cannot reach the remote, or None."""
+    """Test whether this node reaches the DVC remote. Returns the error's text, or None if it does.
+
+    `address` comes from `trial_address`, so the answer "not found" counts as success.
+    """
     try:
         _get(address, 0, 1)
     except OSError as error:

@@ -74,7 +74,10 @@ def remove_reservations() -> None:
 
 
 def worker_error(error: TrainingFailedError) -> Exception:
-    """Return a worker's request to restart (such as `TooLarge`), else `error` itself.
+    """Find out why a training's workers stopped, and return the exception to restart for.
+
+    That is a worker's `TooLarge`, `MoreWorkersFit` or `TrialStop`, if one was raised. Otherwise it
+    is `error` itself, as after a lost worker. If a restart cannot help, an error is raised.
 
     Raises:
         VSRError: a worker raised one, the GPU ran out of memory outside a step, or the code has a
@@ -101,6 +104,7 @@ def worker_error(error: TrainingFailedError) -> Exception:
 
 
 def last_line(error: Exception) -> str:
+    """The last line of an error's message, with a full stop; its type's name if it has none."""
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
     return lines[-1].rstrip(".") + "." if lines else type(error).__name__
 

@@ -43,7 +43,11 @@ class DamagedCopy(VSRError):
 
 
 def ahead(requests: Iterable[T], count: int) -> Iterator[T]:
-    """Yield lazily started requests in order, keeping up to `count` of them in flight."""
+    """Yield the items of `requests` in order, each after up to `count` - 1 more have been taken.
+
+    `requests` is meant to be a generator that starts a download or a call for each item. So up to
+    `count` of them run at a time, while the caller waits for the oldest.
+    """
     started: deque[T] = deque()
     for request in requests:
         started.append(request)
@@ -109,13 +113,19 @@ class Cache:
     def get(
         self, remote: RemoteFiles, fetch: Fetch, is_whole: Callable[[Path], bool] | None = None
     ) -> Path:
-        """The local copy of a file or folder, fetched if it is not in the cache.
+        """Return the path of this node's copy of a file or folder, fetching it if it is missing.
+
+        Args:
+            remote: the file or folder on the driver's node.
+            fetch: yields the chunks of one of its files.
+            is_whole: checks the copy at a given path, whether it is new or was in the cache.
 
         Raises:
             DamagedCopy: `is_whole` rejects the copy, which is then removed.
             VSRError: the files do not fit, or one changes while it is fetched.
         """
         entry = self.folder / remote.key
+        # Lock files are never removed. Entries share them, so that there are at most 256.
         with _lock_file(self.folder / f"{remote.key[:2]}.lock"):
             while not _hold(entry):
                 self._make_room(remote)

@@ -40,9 +40,13 @@ def present() -> int:
 
 
 def available(count: int = 1) -> bool:
-    """Whether networks run on GPUs. If `VSR_GPUS` requests any, first waits for `count` of them.
+    """Whether networks are to run on GPUs. Requires a connection to Ray.
 
-    Raises like `wanted` and `wait_for`.
+    If `VSR_GPUS` is unset, they are if the cluster has a GPU. If it is 0, they are not. Otherwise
+    the call first waits for `count` GPUs, and then returns True.
+
+    Raises:
+        VSRError: `VSR_GPUS` is invalid, or see `wait_for`.
     """
     if wanted() is None:
         return present() > 0
@@ -146,9 +150,10 @@ def device_here() -> str:
 
 
 def cores_beside_gpu() -> int:
-    """This worker's share of its node's cores, in proportion to its GPUs; 0 without a GPU.
+    """How many cores this GPU worker may use; 0 if it has no GPU.
 
-    The worker reserves only one of them, so that it never waits for cores beside an idle GPU.
+    A node's cores are divided like its GPUs: with one of 4 GPUs and 32 cores, a worker gets 8. It
+    reserves only one of them in Ray, so that it never waits for cores while a GPU is idle.
     """
     context = ray.get_runtime_context()
     if not (share := context.get_assigned_resources().get("GPU")):

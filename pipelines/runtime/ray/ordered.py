@@ -48,15 +48,18 @@ _POLL_SECONDS = 0.2
 
 @contextmanager
 def workers(on_cpu: bool = False, reuse: bool = False) -> Iterator[Workers]:
-    """Connect to Ray for a block, with a worker per GPU or, if none or `on_cpu`, per core.
+    """Connect to Ray during the block, and yield the `Workers` that run tasks on the cluster.
 
-    With `reuse`, workers stay alive from one chain to the next, and keep their resources.
+    There is one worker per GPU, or more with `VSR_GPU_SHARE`. With `on_cpu`, or without GPUs, there
+    is one per core. With `reuse`, the workers stay alive from one call of `Workers.chain` to the
+    next, and keep their cores and GPUs meanwhile.
 
     Raises:
         VSRError: see `connect`, `gpu_share` and `pool_size`.
     """
     with connect():
         gpus = 0.0 if on_cpu else gpu_share()
+        # The number of tasks is not known, so only the cluster limits the number of workers.
         yield Workers(pool_size(2**20, gpus), gpus, kept=[] if reuse else None)
 
 
@@ -71,10 +74,15 @@ def _free_disk() -> int:
 
 @dataclass(frozen=True)
 class Workers:
-    """Up to `count` workers of the connected cluster, each with one core or `gpus` of a GPU.
+    """The workers of the connected Ray cluster on which `chain` runs tasks.
 
-    `max_bytes` limits the results that wait, unless those of a single task are larger. Unless `kept`
-    is None, the workers of a finished chain wait there for the next.
+    Attributes:
+        count: the most workers that run at a time. Each has one core.
+        gpus: the fraction of a GPU that each worker takes; 0 for none.
+        max_bytes: the limit on results that wait in temporary files for the caller. A single task
+            with larger results still runs, but alone.
+        kept: the idle workers of a finished `chain`, which the next one takes over. With None, each
+            `chain` ends its workers.
     """
 
     count: int
@@ -88,10 +96,11 @@ class Workers:
         return "cuda" if self.gpus else "cpu"
 
     def chain(self, tasks: Iterable[Task[Result]]) -> Generator[Result, None, None]:
-        """Yield all results of one picklable task after the other. Closing it ends the workers.
+        """Run the `tasks` in parallel, and yield their results in order, like `itertools.chain`.
 
-        Another thread reads `tasks` and keeps the workers busy while the caller handles results.
-        A task may be a `SizedTask`.
+        A task is a picklable function that yields results, or a `SizedTask`. Another thread reads
+        `tasks` and keeps the workers busy while the caller handles results. Closing the generator
+        early ends the workers.
 
         Raises:
             TooLarge: a task ran out of memory; after all earlier results.
@@ -159,7 +168,9 @@ class Workers:
             raise fault
 
     def _fits(self, nbytes: int, spool: _Spool) -> bool:
-        """Whether there is room for so many more bytes of results.
+        """Whether a task whose results take `nbytes` may begin now, within `max_bytes`.
+
+        If no other task's results are pending, it may begin whatever `max_bytes` is.
 
         Raises:
             VSRError: the disk cannot hold them even alone.
@@ -229,7 +240,10 @@ class _Spool:
         self._spare: IO[bytes] | None = None
 
     def reserve(self, clip: str, nbytes: int) -> None:
-        """Count the bytes of a task that begins, and give it the file that was read last."""
+        """Reserve `nbytes` for the results of a task that begins. `clip` is the task's name.
+
+        The task also gets the spare file, if there is one, to overwrite.
+        """
         self.reserved.append(nbytes)
         if file := self._spare:
             self._spare = None
@@ -239,7 +253,10 @@ class _Spool:
 
     @contextmanager
     def reading(self, file: IO[bytes]) -> Iterator[int]:
-        """Rewind a finished file for a block, which gets the end of its results; then free it."""
+        """Rewind a finished task's file, and yield the position at which its results end.
+
+        After the block, the task's bytes are released, and the file is closed or becomes the spare.
+        """
         end = file.tell()
         file.seek(0)
         try:

@@ -64,9 +64,10 @@ the stage's first clip, so its later pools do not wait again.
 
 
 _MAX_CLIPS = 64
-"""The most clips that share a call, and how many must wait for each actor before any do.
+"""The most extra clips that an actor gets in one call, which saves time if clips are tiny.
 
-That makes all actors end together.
+Extra clips are given out only while at least this many clips wait per actor. So the last clips are
+given out singly, and all actors end together.
 """
 
 
@@ -158,11 +159,20 @@ class _Attempt:
 class Pool(Generic[Job, Result]):
     """Schedules the waiting clips on actors, and tracks the starting and running actors.
 
-    A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has
-    no core yet. While `expects_more` is set, the caller may add to `jobs` and `waiting`, and actors
-    without a clip stay alive. `failures` has the reason for each failed clip, and `causes` the
-    exception, if its worker raised one or ran out of memory. `idle` has the actors without a clip,
-    and whether each can write; a pool with the same factory may take them over.
+    The caller repeats `step` until no clip is waiting or running. A clip is assigned to an actor
+    only once the actor runs, so no clip waits for an actor that has no core yet.
+
+    Args:
+        size: the most actors that run at a time.
+        cores: the cores of each actor. See `run` for the other arguments.
+
+    Attributes:
+        expects_more: while it is set, the caller may add clips to `jobs` and `waiting`, and actors
+            without a clip stay alive.
+        failures: the reason for each failed clip.
+        causes: the exception of a failed clip, if its worker raised one or ran out of memory.
+        idle: the actors without a clip, each with whether it can write to the driver's disk.
+            Another pool with the same factory may take them over.
     """
 
     _stage_start: ClassVar[float | None] = None
@@ -283,7 +293,7 @@ class Pool(Generic[Job, Result]):
                 self.running[call] = attempt
 
     def read_counts(self) -> None:
-        """Update the progress from the frame counts that actors have written to their `count_file`."""
+        """Update the progress from the frame count in each running attempt's `count_file`."""
         if self._direct is None or time.monotonic() - self._counts_read < COUNT_SECONDS:
             return
         self._counts_read = time.monotonic()
@@ -294,9 +304,13 @@ class Pool(Generic[Job, Result]):
                 )
 
     def _receive_more(self, attempt: _Attempt, values: Sequence[Result]) -> None:
-        """Finish the further clips of a call that have `values`, and queue the others again."""
+        """Finish the extra clips of a call, `attempt.more`, whose results are `values`.
+
+        The actor may have stopped before the last of them. Clips without a result are queued again.
+        """
         clips, attempt.more = attempt.more, ()
         self.waiting.extendleft(reversed(clips[len(values) :]))
+        # Later calls get about twice as many extra clips as this one has finished.
         self._offered = min(_MAX_CLIPS, 2 * len(values) + 1)
         for clip, value in zip(clips, values, strict=False):
             frames = self._sink.receive(clip, value)
@@ -332,9 +346,10 @@ class Pool(Generic[Job, Result]):
         self.starting[actor.started.remote()] = actor
 
     def _assign(self, actor: _Handle, writes: bool) -> None:
-        """Give the next waiting clip to an actor.
+        """Give the next waiting clip to an actor. `writes` says whether it can use `Actor.write`.
 
-        If none is to come or the pool is full, the actor ends, because its last handle is released.
+        If no clip is waiting but more are expected, the actor becomes idle. Any other actor that
+        gets no clip ends, because its last handle is released.
         """
         self._first_start = self._first_start or time.monotonic()
         Pool._stage_start = Pool._stage_start or self._first_start

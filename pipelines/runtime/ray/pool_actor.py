@@ -104,6 +104,10 @@ class Actor(Generic[Job, Result]):
         return self._direct is not None and self._direct.reached()
 
     def stream(self, job: Job, attempt: int) -> Iterator[Result]:
+        """Process one clip, and yield its results to the driver.
+
+        `attempt` is the number that names the attempt's `count_file`.
+        """
         if self._worker is None:
             _check_gpu()
             self._worker = self._factory()
@@ -113,9 +117,14 @@ class Actor(Generic[Job, Result]):
     def write(self, clip: str, job: Job, attempt: int, more: Mapping[str, Job]) -> list[Result]:
         """Process clips, write them to the driver's disk, and return one result for each.
 
-        After `clip`, it takes as many of `more` as succeed within `_CALL_SECONDS`.
         This is not a generator, because a stream of one result costs the driver twice as much time
         as a plain call.
+
+        Args:
+            clip, job: the name and job of the first clip, which is always processed.
+            attempt: the number that names the attempt's `count_file`.
+            more: the jobs of further clips, by name. They are processed in order until one fails or
+                `_CALL_SECONDS` have passed. The pool queues the rest again.
         """
         assert self._direct is not None
         if self._writer is None:
@@ -143,4 +152,5 @@ def _check_gpu() -> None:
 
 
 def count_file(folder: Path, attempt: int) -> Path:
+    """The file in which an actor reports how many frames the attempt with this number has made."""
     return folder / f"{attempt}.count"

@@ -20,11 +20,18 @@ log = logging.getLogger(__name__)
 
 
 def join(shards: writer.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
-    """Write shard files in Ray tasks, running one task at a time per entry of `nodes`.
+    """Join finished clips into shard files, in parallel on the given Ray nodes.
 
-    The driver writes them itself if no node is available or there is only one shard. The tasks
-    reserve no core; otherwise a finished stage could wait behind a training that has taken all
-    cores in the meantime.
+    The driver writes the shards itself if no node is available or there is only one shard. The
+    tasks reserve no core; otherwise a finished stage could wait behind a training that has taken
+    all cores in the meantime.
+
+    Args:
+        shards: the clips of each shard, by the shard's path.
+        nodes: the ids of nodes that see the clips' files. Each entry runs one task at a time, so a
+            node that is listed twice runs two.
+        drafts: the folder in which a task writes its shard, before the driver moves it into place.
+        label: the prefix of warnings.
     """
     waiting = deque(shards)
     idle = list(nodes) if len(shards) > 1 else []

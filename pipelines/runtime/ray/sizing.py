@@ -104,9 +104,15 @@ class Workers:
         return replace(self, count=_most_workers(batch, min(self.count, self.room())))
 
     def obtainable(self, batch: int, running: int = 0, reserved: int = 0) -> int:
-        """The workers that a training with `running` ones could have without waiting; at least 1.
+        """How many workers a training could use now, including its `running` ones.
 
-        `reserved` is the number of GPUs that it has reserved besides those of its workers.
+        Only free cores and GPUs are added, so the training would not have to wait. The result is at
+        least 1 and at most `count`.
+
+        Args:
+            batch: the batch size. Workers that would not shorten a step are left out.
+            running: the number of workers that the training has at present.
+            reserved: the number of GPUs that it has reserved besides those of its workers.
         """
         free = ray.available_resources()
         more = (
@@ -146,10 +152,10 @@ def workers_for(schedule: Schedule) -> Workers:
 
 
 def stages_that_fit(batches: Iterable[int]) -> int:
-    """Count the stages that the cluster's GPUs have room for at a time; 1 without GPUs.
+    """How many stages can run at a time on the cluster's GPUs; 1 without GPUs.
 
-    `batches` are the batch sizes of the trainings to run. The smallest training decides, since Ray
-    makes a larger one wait for its GPUs.
+    `batches` are the batch sizes of the trainings to run, from which their numbers of GPUs follow.
+    The training with the fewest GPUs decides, since Ray makes a larger one wait for its GPUs.
     """
     each = min(map(_count, batches), default=1)
     return max(1, min(gpu_count() // each, _MOST_STAGES))
@@ -167,7 +173,10 @@ def _count(batch: int) -> int:
 
 
 def pool_size(jobs: int, gpu_share: float) -> int:
-    """The number of workers, at most `jobs`, that can each have a core and `gpu_share` of a GPU.
+    """How many workers a pool should have for `jobs` clips on the connected cluster.
+
+    Each worker takes one core, and the fraction `gpu_share` of a GPU, which is 0 on the CPU. There
+    are never more workers than clips. GPUs that `VSR_GPUS` requests count even before they join.
 
     Raises:
         VSRError: there is room for none.
@@ -188,8 +197,9 @@ def pool_size(jobs: int, gpu_share: float) -> int:
 
 
 def cores_per_worker(workers: int) -> int:
-    """The most cores that each of `workers` workers can get within the stage's share of Ray.
+    """How many cores each worker of a pool gets, if the pool has `workers` workers; at least 1.
 
+    Parallel stages divide the cluster's cores equally, and the workers divide their stage's share.
     A worker's cores must be on one node. Ray does not say which nodes the busy cores are on, so
     they are subtracted from every node; otherwise a worker might wait until a training ends.
     """

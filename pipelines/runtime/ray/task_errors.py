@@ -13,7 +13,10 @@ def raised_by_worker(error: RayError) -> bool:
 
 
 def cause_of(error: RayError, kind: type[RayError]) -> RayError | None:
-    """Return the error, unwrapped if a task raised it, if it is of type `kind`; else None."""
+    """Return the error of type `kind` that `error` is or wraps; None if it is of another type.
+
+    Ray wraps an error that was raised inside a task in a `RayTaskError`.
+    """
     cause = error.cause if isinstance(error, RayTaskError) else error
     return cause if isinstance(cause, kind) else None
 

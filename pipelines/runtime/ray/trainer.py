@@ -196,7 +196,11 @@ def _prepare_cluster(workers: Workers) -> None:
 def _train_on_cluster(
     config: _Config, name: str, storage: Path, say: Callable[[str], None]
 ) -> None:
-    """Start the workers again and again, until the training has ended."""
+    """Run the training on Ray Train until it has finished, restarting it whenever it stops.
+
+    A restart resumes from the last checkpoint, possibly with another number of workers or smaller
+    micro-batches. `Failures` raises a `VSRError` once further attempts would not help.
+    """
     workers = config["workers"]
     schedule = config["schedule"]
     running = (

@@ -16,13 +16,16 @@ from pipelines.runtime.ray.periodic import repeating
 
 @dataclass
 class DriverTracker:
-    """A tracker that calls an outbox on the driver's node, where the outbox's folder is."""
+    """Sends a training worker's curves and images to MLflow by way of the driver's node.
+
+    The `outbox` is called on that node, because its folder of unsent data is there.
+    """
 
     driver: Driver
     outbox: Outbox
 
     def curves(self, points: Points) -> None:
-        """Pass metric points to the outbox, the last with the load of this worker's machine."""
+        """Pass metric points to the outbox. The last step also gets the load of this machine."""
         last = max(points)
         points = {**points, last: points[last] | system.load()}
         self.outbox = self.driver.call(_forward, self.outbox, "curves", points)

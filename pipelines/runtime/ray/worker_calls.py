@@ -1,4 +1,4 @@
-"""Calls single functions on a worker's node, which has the GPUs, packages and memory of networks."""
+"""Calls single functions on a worker's node, which has the GPUs and packages that networks need."""
 
 from __future__ import annotations
 
@@ -25,10 +25,16 @@ REMINDER_SECONDS = 60
 
 
 def call(function: Callable[[], T], reserve: bool) -> T:
-    """Call a function where networks run, and repeat its messages and errors here.
+    """Call a function on a node that runs networks, and return its result.
 
-    With `reserve` it waits for a GPU of its own. Otherwise it reserves nothing, so that it never
-    waits behind a training. Requires a connection to Ray.
+    That is a node with a GPU if networks run on GPUs, else one with cores. The function's output is
+    printed in this process, and its errors are raised here. Requires a connection to Ray.
+
+    Args:
+        function: must be picklable.
+        reserve: whether to wait for a GPU of its own, if networks run on GPUs. Otherwise the call
+            reserves nothing, so that it never waits behind a training. It then runs in this process
+            if the driver's node is the only suitable one.
     """
     resource = "GPU" if gpus.available() else "CPU"
     driver = Driver.this()
@@ -53,7 +59,10 @@ def call(function: Callable[[], T], reserve: bool) -> T:
 
 
 def wait_for(task: ray.ObjectRef[T], what: str) -> T:
-    """Return a task's result or raise its error, with a line every minute until it ends."""
+    """Wait for a Ray task, and return its result or raise its error.
+
+    Every minute, a line "waiting for <what>" is logged. `what` is a phrase such as "a free GPU".
+    """
     while not ray.wait([task], timeout=REMINDER_SECONDS)[0]:
         log.info("waiting for %s; `ray status` shows what is in use", what)
     try:

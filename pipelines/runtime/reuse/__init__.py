@@ -4,9 +4,10 @@ A *unit of work* is a clip of a store, a training, one metric on one clip, or a 
 all that its result depends on. Work is *done* if a finished run has its key, and a result is
 *current* if its key equals today's. Read `key.py` first.
 
-Two kinds of small files stand between DVC and what it cannot track. A *fingerprint* lists the source
-files behind a stage, network or recipe, each with a digest. A *guide* names the prior and the prompt
-that a method gets on a test pair; for another tool, it holds the checksum of the tool's files.
+Two kinds of small files stand between DVC and what it cannot track. A *fingerprint* lists the
+source files behind a stage, network or recipe, each with a digest. A *guide* names the prior and
+the prompt that a method gets on a test pair; for another tool, it holds the checksum of the tool's
+files.
 
 | file | what it does |
 |---|---|

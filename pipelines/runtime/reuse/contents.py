@@ -71,13 +71,19 @@ class Contents:
         self._makers: dict[str, Run | None] = {}
 
     def add(self, content: bytes) -> str:
-        """Make a file known that DVC's cache may lack, and return its MD5."""
+        """Keep a file's bytes in memory, so that `read` finds them, and return their MD5.
+
+        This is for files that DVC's cache may lack, such as a fingerprint that was just computed.
+        """
         md5 = digests.md5(content)
         self._added[md5] = content
         return md5
 
     def plan(self, name: str) -> str:
-        """Let `name` stand for an output that does not exist yet, and return it."""
+        """Register `name` as the placeholder hash of an output that does not exist yet.
+
+        Returns `name`, which the caller then uses wherever the output's real hash would stand.
+        """
         self._planned.add(name)
         return name
 
@@ -87,7 +93,7 @@ class Contents:
         return self.plan(name)
 
     def plan_guide(self, name: str, guide: Guide) -> str:
-        """Like `plan`, for a guide."""
+        """Like `plan`, for a guide file. `read_guide(name)` then returns `guide`."""
         self._guides[name] = guide
         return self.plan(name)
 
@@ -96,7 +102,10 @@ class Contents:
         return md5 in self._planned
 
     def read(self, md5: str, download: bool = True) -> bytes | None:
-        """The bytes of a file; None if they are not available."""
+        """The bytes of the file with this MD5; None if they are not available.
+
+        With `download=False`, a file that DVC's local cache lacks is not fetched from the remote.
+        """
         if md5 in self._added:
             return self._added[md5]
         if not md5 or self.is_planned(md5):
@@ -107,9 +116,10 @@ class Contents:
         return content
 
     def fingerprint(self, md5: str) -> dict[str, str] | None:
-        """The entries of a fingerprint; None if this machine does not have it.
+        """The digest of each source file that the fingerprint with this MD5 lists, by file name.
 
-        Those of all earlier runs are read, so asking a remote for each would take too long.
+        Returns None if this machine does not have the fingerprint. It is never downloaded: the
+        fingerprints of all earlier runs are read, and asking a remote for each would take too long.
         """
         content = self.read(md5, download=False)
         return None if content is None else dict(json.loads(content))
@@ -120,17 +130,21 @@ class Contents:
         return None if content is None else json.loads(content)
 
     def files(self, folder: str) -> dict[str, str]:
-        """The MD5 of each file of a folder, by its relative path; empty if that is not known."""
+        """The MD5 of each file of a folder, by its relative path.
+
+        `folder` is DVC's hash of the folder, which ends in `.dir`. The result is empty for any
+        other hash, and if DVC's listing of the folder is not available.
+        """
         if not folder.endswith(".dir"):
             return {}
         return {entry["relpath"]: entry["md5"] for entry in self._parse(folder) or ()}
 
     def manifest(self, store: str) -> bytes | None:
-        """The bytes of a store's manifest; None if they are not available."""
+        """The manifest's bytes of the store whose DVC hash is `store`; None if not available."""
         return self.read(self.files(store).get(MANIFEST, ""))
 
     def clips(self, store: str) -> Clips | None:
-        """The clips of a store; None if its manifest is not available."""
+        """The clips of the store whose DVC hash is `store`; None if its manifest is unavailable."""
         if store not in self._clips:
             manifest = self.manifest(store)
             self._clips[store] = None if manifest is None else _parse_manifest(manifest)
@@ -148,7 +162,11 @@ class Contents:
         return self._guides[md5]
 
     def weights(self, network: str) -> str:
-        """A digest of a network's folder without its JSON files, which hold names and notes."""
+        """A digest of the weights of a saved network, given DVC's hash of its folder.
+
+        The folder's JSON files are left out, because they hold only names and notes. If the
+        folder's files are not known, the hash `network` itself is returned.
+        """
         files = self.files(network)
         if not files:
             return network
@@ -161,14 +179,17 @@ class Contents:
         return digests.of_text(json.dumps(parts, sort_keys=True))
 
     def maker(self, md5: str) -> Run | None:
-        """The finished run that wrote the output with this hash; None if no record of it is left."""
+        """The finished run that wrote the output with this hash; None if it has left no record."""
         if md5 not in self._makers:
             runs = () if self.is_planned(md5) else self._runs_with_output(md5)
             self._makers[md5] = next(iter(runs), None)
         return self._makers[md5]
 
     def _find_prior(self, path: str | None, sha256: str) -> Content:
-        """The clips of the store at `path` whose manifest has this SHA-256, or else that digest."""
+        """The clips of the prior that a guide names by its `path` and its manifest's `sha256`.
+
+        Returns `sha256` itself if no such store is available, and "" if the guide names no prior.
+        """
         if path is None:
             return ""
         for run in self._runs_with_output(path):

@@ -1,8 +1,8 @@
 """Gives a running stage the work that earlier runs have done under the same keys.
 
-DVC runs a stage whenever any of its dependencies differs, even a name or a clip that the stage never
-opens. The stage then takes all that has an unchanged key from DVC's cache. Nothing is reused under
-`dvc repro --force`, and the forced run supersedes the runs that it would have reused.
+DVC runs a stage whenever any of its dependencies differs, even a name or a clip that the stage
+never opens. The stage then takes all that has an unchanged key from DVC's cache. Nothing is reused
+under `dvc repro --force`, and the forced run supersedes the runs that it would have reused.
 """
 
 from __future__ import annotations
@@ -60,10 +60,13 @@ def find_training(stage: Stage) -> Training | None:
 
 
 def find_clips(stage: Stage, clips: Collection[str]) -> dict[str, Span]:
-    """Find those of the clips that an earlier run made from the same inputs, and say how many.
+    """Find those of the `clips` that an earlier run made from the same inputs.
 
-    This suits a stage with one store as its output, whose clips depend only on the clips of the same
-    name in its inputs.
+    This suits a stage with one store as its output, whose clips depend only on the clips of the
+    same name in its inputs. A log line tells the user how many clips are reused.
+
+    Returns:
+        The place of each reusable clip in DVC's cache, by the clip's name.
     """
     work, key = _open(stage)
     reused: dict[str, Span] = {}
@@ -78,10 +81,12 @@ def find_clips(stage: Stage, clips: Collection[str]) -> dict[str, Span]:
 def find_scores(
     stage: Stage, clips: Collection[str], metrics: Collection[str]
 ) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Yield the results that scored some of these clips on the same frames, the newest first.
+    """Yield the earlier results from which a `score` stage can copy values, the newest first.
 
-    Each comes as its folder, those clips, and those of the metrics that have the same settings and
-    code. The folder exists until the next result is asked for.
+    Each item is `(folder, same_clips, same_metrics)`. `folder` has the result's files, and exists
+    only until the next item is requested. `same_clips` are those of the `clips` that it scored on
+    the same frames. `same_metrics` are those of the `metrics` that it computed with the same
+    settings and code.
     """
     work, key = _open(stage)
     for run, same_clips, same_metrics in _usable(work, work.index.with_scores(key, clips, metrics)):
@@ -96,7 +101,12 @@ def key_of(stage: Stage) -> Key:
 
 
 def supersede_if_forced(stage: Stage) -> None:
-    """For a stage that reuses nothing: keep an undone edit from replacing its forced result."""
+    """Under `dvc repro --force`, supersede the earlier runs with this stage's code and inputs.
+
+    Otherwise DVC could bring back an earlier result in place of the forced one, after an edit is
+    made and undone. This is for stages that call none of the `find_*` functions, such as `measure`.
+    Those functions supersede the runs that they find.
+    """
     if settings.FORCED.get():
         work, key = _open(stage)
         # The running stage does not know its command line, so options do not count here.
@@ -105,10 +115,14 @@ def supersede_if_forced(stage: Stage) -> None:
 
 
 class Ingested:
-    """The clips that a stage `ingest` or `given` need not read again.
+    """Finds the clips that a stage `ingest` or `given` can copy from its earlier runs.
+
+    Call `find` before the clips are stored, and `confirm` afterwards.
 
     Args:
-        identify: returns the clips that it has to store, with the digests of their sources.
+        stage: the running stage.
+        identify: returns the clips that the stage has to store, with the digests of their source
+            files. It is called now and again by `confirm`, to notice edits in between.
     """
 
     def __init__(self, stage: Stage, identify: Callable[[], footage.Listing]) -> None:
@@ -175,7 +189,11 @@ def _open(stage: Stage, pull: bool = False) -> tuple[FinishedWork, Key]:
 
 
 def _usable(work: FinishedWork, found: Iterable[Found]) -> Iterable[Found]:
-    """Return the runs that were `found`, unless the stage is forced, or timed by a trial."""
+    """Return the `found` runs if the stage may reuse them, else nothing.
+
+    A trial reuses nothing, because it times the work. Nor does a forced stage, which also
+    supersedes the `found` runs.
+    """
     if settings.FORCED.get():
         work.supersede([each[0] for each in found])
         return ()
@@ -191,7 +209,11 @@ def _announce(reused: int, clips: int) -> None:
 def _locate(
     stage: Stage, work: FinishedWork, store: str, clips: Collection[str]
 ) -> dict[str, Span]:
-    """Find clips of a store in the cache, except in damaged shards, and note their device."""
+    """Find the place of these `clips` in DVC's cache, given the DVC hash of their `store`.
+
+    Clips in a missing or damaged shard are left out. The device that made the store is noted in the
+    stage's work folder, as if the stage had used it.
+    """
     if not clips:
         return {}
     with _link_output(work, store) as links:

@@ -57,7 +57,10 @@ def list_sources(root: Path, name: str, corpus: params.Corpus, kind: str) -> Lis
 def identify_ingested(
     root: Path, corpus: params.Corpus, hr: Sequence[SourceClip], lr: Sequence[SourceClip]
 ) -> Listing:
-    """`identify` a corpus's HR clips and its rendered LR clips."""
+    """Like `identify`, for the stage `ingest`: `hr` go to `data/hr`, and `lr` to `data/lr`.
+
+    `lr` are the LR clips that a renderer made, which most corpora lack.
+    """
     # Each ingested clip is made from a single source clip.
     hr_sources = [(clip,) for clip in hr]
     lr_sources = [(clip,) for clip in lr]
@@ -67,11 +70,12 @@ def identify_ingested(
 def identify(
     root: Path, corpus: params.Corpus, clips: Mapping[str, Sequence[Sequence[SourceClip | None]]]
 ) -> Listing:
-    """Give clips the digests of their sources.
+    """Compute a digest of each clip's source files and attributes.
 
     Args:
-        clips: by the folder of their store. Each clip is followed by any others that reading it
-            opens too, such as its ground truth.
+        clips: for the folder of each store, such as `data/hr`, one group per clip that it gets. A
+            group is the clip itself, followed by any other clips that are opened to read it, such
+            as its ground truth. None in a group is ignored.
 
     Raises:
         VSRError: a file cannot be read.
@@ -121,7 +125,10 @@ def note(root: Path, key: Key, listing: Listing) -> None:
 
 
 def noted(root: Path, key: Key) -> Listing:
-    """What `note` has recorded for a key; empty if nothing."""
+    """The clips and source digests that `note` has recorded for the run with this key.
+
+    The result is empty if there is no such note, or it cannot be read.
+    """
     listing = {}
     with suppress(OSError, ValueError, TypeError, AttributeError):
         for store, clips in json.loads(_note_file(root, key).read_bytes()).items():
@@ -136,13 +143,17 @@ def _note_file(root: Path, key: Key) -> Path:
 def runs_with_clips(
     index: Index, notes: Callable[[Key], Listing], key: Key, store: str, clips: Clips
 ) -> Iterator[tuple[Run, list[str]]]:
-    """Like `Index.with_clips`, for a stage that reads footage.
+    """Yield each earlier run that read some of the `clips` from the same source files.
 
-    A corpus's settings count only by their effect on each clip, which its source's digest covers.
+    Each run comes with the names of those clips, and the newest run comes first. This is
+    `Index.with_clips` for the stages `ingest` and `given`. The corpus's settings are not compared,
+    because a clip's digest already covers their effect on that clip.
 
     Args:
-        notes: returns what is `noted` for a key.
-        store: the folder of the store that gets the `clips`.
+        notes: returns the clips that the run with a given key has read; see `noted`.
+        key: the key of the stage that is to read the clips. A run must have the same code.
+        store: the folder of the store that gets the `clips`, such as `data/hr`.
+        clips: the clips with today's digests of their sources.
     """
     for run in index.with_code_of(key):
         earlier = notes(index.keys.of(run)).get(store, {})

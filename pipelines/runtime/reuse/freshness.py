@@ -18,10 +18,11 @@ log = logging.getLogger(__name__)
 
 
 def load_results(root: Path) -> list[Cell]:
-    """Load a workspace's results, each with the reason if it is `outdated`.
+    """Load all results of a workspace. An outdated one has the reason in its field `outdated`.
 
-    Whatever shows or uses results loads them here. A current result loses an outdated cost, and
-    gets a note instead. Results outside a workspace have nothing to be compared with.
+    All code that shows or uses results loads them here. If only a result's measured cost and timing
+    are outdated, these are removed, and a note says why. If `root` is not a workspace, there are no
+    settings to compare with, so nothing is marked.
 
     Raises:
         VSRError: a result, params.yaml or dvc.lock is damaged.
@@ -53,12 +54,12 @@ def load_results(root: Path) -> list[Cell]:
 
 
 def current_results(root: Path, loaded: params.Params) -> list[Cell]:
-    """The results of `load_results` that may be ranked. A warning names each of the others."""
+    """Load the results that are not outdated, and log a warning about those that are."""
     return without_outdated(load_results(root), loaded)
 
 
 def without_outdated(cells: list[Cell], loaded: params.Params) -> list[Cell]:
-    """Like `current_results`, for results that are loaded."""
+    """Return the `cells` that are not outdated, and log a warning about those that are."""
     from pipelines.report.analysis import outdated
 
     for line in outdated.lines(loaded, cells):

@@ -68,9 +68,12 @@ def read(root: Path, name: str) -> list[Choice]:
 
 
 def of_last_ingest(root: Path, name: str, pull: bool) -> list[Choice]:
-    """The choice behind the corpus's store in dvc.lock; empty if it had none, or is not available.
+    """Recover the held-out clips of the corpus `name` from its store, which dvc.lock records.
 
-    It stands in for a record that was deleted or never committed. Releases before 0.8 wrote none.
+    This stands in for a file in `splits/` that was deleted or never committed. Releases before 0.8
+    wrote no such file. The result is a list of one choice. It is empty if the corpus was ingested
+    without `hold_out`, or its manifest is not available. With `pull`, the manifest may come from
+    the DVC remote.
 
     Raises:
         VSRError: dvc.lock is damaged, or with `pull` the remote fails.
@@ -90,7 +93,10 @@ def recorded(corpus: Footage, choices: Iterable[Choice]) -> Choice | None:
 
 
 def choose(corpus: Footage, drawn: Mapping[str, Split], choices: Iterable[Choice]) -> Choice:
-    """The clips to hold out: those of an earlier choice, unless a split has lost all of them.
+    """Decide which clips of a corpus are held out.
+
+    If one of the earlier `choices` was made for the corpus's present `hold_out`, it is kept. The
+    choice in `drawn` is taken if there is none, or if all clips of one of its splits are gone.
 
     Args:
         drawn: the split of each present clip if `hold_out` chooses anew, from `readers.list_clips`.
@@ -104,7 +110,7 @@ def choose(corpus: Footage, drawn: Mapping[str, Split], choices: Iterable[Choice
 
 
 def _choice_in(splits: Mapping[str, Split], corpus: Footage) -> Choice:
-    """The choice that gave a corpus's clips these splits."""
+    """Work out which clips `hold_out` chose, given the split of each clip of the corpus."""
     held_out = {}
     for clip, split in splits.items():
         if split != corpus.split and clip not in corpus.splits:
@@ -113,7 +119,9 @@ def _choice_in(splits: Mapping[str, Split], corpus: Footage) -> Choice:
 
 
 def list_clips(root: Path, name: str, corpus: Corpus) -> tuple[list[SourceClip], list[SourceClip]]:
-    """List a corpus's HR clips and its rendered LR clips, with the splits that its record gives them.
+    """List a corpus's HR clips and its rendered LR clips, as two lists.
+
+    Held-out clips get the splits that the file `splits/<name>.json` records.
 
     Raises:
         VSRError: the record is damaged, or the footage cannot be listed.
@@ -130,7 +138,13 @@ def list_clips(root: Path, name: str, corpus: Corpus) -> tuple[list[SourceClip],
 
 
 def write(root: Path, name: str, choice: Choice) -> None:
-    """Make a choice the present one of a corpus. Raises like `read`."""
+    """Record `choice` as the present one in `splits/<name>.json`.
+
+    The file keeps its choices for other values of `hold_out`.
+
+    Raises:
+        VSRError: the existing file is damaged.
+    """
     choices = read(root, name)
     if choices[:1] == [choice]:
         return  # the file stays as its user has formatted it

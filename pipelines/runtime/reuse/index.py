@@ -22,13 +22,17 @@ class Index:
         self.of_kind = runs_of_kind
 
     def with_key(self, key: Key) -> Iterator[Run]:
-        """Yield the runs that have this key as a whole, the newest first."""
+        """Yield the runs whose settings, code and inputs all equal the key's, the newest first."""
         for run in self.doing_the_same(key):
             if self.keys.of(run).digest == key.digest:
                 yield run
 
     def doing_the_same(self, key: Key) -> Iterator[Run]:
-        """Yield the runs that have a key's settings and code, the newest first."""
+        """Yield the runs that have a key's settings and code, the newest first.
+
+        Their inputs may differ, with one exception: if the key reads a network's weights, runs with
+        other weights are left out.
+        """
         for run in self.of_kind(key.kind):
             if self._reads_other_weights(run, key):
                 continue
@@ -42,9 +46,10 @@ class Index:
                 yield run
 
     def with_clips(self, key: Key, clips: Collection[str]) -> Iterator[tuple[Run, list[str]]]:
-        """Yield each run that made some of these clips under the same key, with those clips.
+        """Yield each run that made some of the `clips` as a stage with this `key` would make them.
 
-        This suits a stage that writes one store. The newest run comes first.
+        Each run comes with the names of those clips, and the newest run comes first. This suits a
+        stage that writes one store.
         """
         for run in self.doing_the_same(key):
             stored = self.contents.clips(run.output()) or {}
@@ -59,9 +64,11 @@ class Index:
     def with_scores(
         self, key: Key, clips: Collection[str], metrics: Collection[str]
     ) -> Iterator[tuple[Run, list[str], list[str]]]:
-        """Yield each run that scored some of these clips under the same key, the newest first.
+        """Yield each run from which a `score` stage with this `key` can copy values, newest first.
 
-        Each comes with those clips, and with those of the `metrics` that it computed as `key` would.
+        Each item is `(run, same_clips, same_metrics)`. `same_clips` are those of the `clips` that
+        the run scored on the same inputs. `same_metrics` are those of the `metrics` that it
+        computed with the same settings and code. Neither list is empty.
         """
         for run in self.of_kind(key.kind):
             procedure = self.keys.without_inputs(run)
@@ -81,7 +88,10 @@ class Index:
                 yield run, same, same_metrics
 
     def _reads_other_weights(self, run: Run, key: Key) -> bool:
-        """A quick test that rules out most runs of `restore`, before their manifests are read."""
+        """Whether the key reads a network's weights, and the run did not read the same ones.
+
+        This quick test rules out most runs of `restore` before their manifests are read.
+        """
         if WEIGHTS not in key.inputs:
             return False
         networks = [md5 for path, md5 in run.deps.items() if path.startswith(WEIGHTS)]

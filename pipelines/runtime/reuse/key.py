@@ -40,7 +40,9 @@ _UNREAD = "?"
 
 @dataclass(frozen=True)
 class Key:
-    """All that the result of a unit of work depends on. One run of a key stands for all.
+    """All that the result of a unit of work depends on.
+
+    Two runs with the same key are interchangeable, so the result of one is reused for the other.
 
     Attributes:
         kind: the module of the stage, see `Run.kind`.
@@ -62,7 +64,11 @@ class Key:
         return digests.of_text(json.dumps(parts, sort_keys=True, default=str))
 
     def of_clip(self, clip: str) -> Key:
-        """The key of one clip of the output, which reads only the clips of the same name."""
+        """The key of one clip of the output.
+
+        A clip depends only on the clips of the same name in the input stores. So each store in
+        `inputs` is replaced by the digest of that clip, or by "" if the store lacks it.
+        """
         inputs: dict[str, Content] = {}
         for role, content in self.inputs.items():
             if isinstance(content, str):
@@ -90,7 +96,13 @@ class Key:
 
 
 class Keys:
-    """Gives runs their keys. It is a pure function of a run and of the contents of its inputs."""
+    """Computes the keys of runs. A key depends only on the run and on the contents of its inputs.
+
+    Args:
+        contents: reads the files behind the hashes of a run's dependencies.
+        option_defaults: looks up a network's default options, so that writing one out changes no
+            key.
+    """
 
     def __init__(self, contents: Contents, option_defaults: settings.OptionDefaults) -> None:
         self.contents = contents
@@ -101,10 +113,14 @@ class Keys:
         return replace(self.without_inputs(run), inputs=self._inputs(run))
 
     def without_inputs(self, run: Run) -> Key:
-        """The key of a run with empty `inputs`. That saves reading the manifests of stores."""
+        """Like `of`, but leaves the key's `inputs` empty.
+
+        This is faster, because no store's manifest is read. Use it to compare settings and code.
+        """
         code = self._code(run)
         inherited = _take_inherited_settings(code)
         effective = settings.effective(run, inherited, self._option_defaults)
+        # A folder of `code` is empty if it held only inherited settings, and must not count then.
         return Key(
             run.kind, effective, {folder: code[folder] for folder in code if code[folder]}, {}
         )
@@ -127,7 +143,11 @@ class Keys:
         return inputs
 
     def input(self, run: Run, path: str) -> dict[str, Content]:
-        """What a run reads of its dependency at `path`, by role. Most dependencies have one role."""
+        """The entries of `Key.inputs` for the run's dependency at `path`.
+
+        Each maps a role, such as `data/hr` or `prior`, to the content that the run reads. Most
+        dependencies give one entry. A guide gives two: the prior and the prompt.
+        """
         md5 = run.deps[path]
         role = folder_of(path)
         if run.kind in INGESTS:
@@ -153,6 +173,7 @@ class Keys:
         return {path: md5}
 
     def _store(self, run: Run, role: str, md5: str) -> Content:
+        """The clips that a run reads of the store with the hash `md5`; that hash if unknown."""
         clips = self.contents.clips(md5)
         # With `keep_frames: false`, a store has no clips, and only its hash tells what `score`
         # will restore.
@@ -222,7 +243,11 @@ def _in_order(content: Content) -> object:
 
 
 def changed_settings_or_code(old: Key, new: Key) -> str | None:
-    """Say how a key's settings or code differ from an earlier one's, as part of a sentence."""
+    """Say how the settings or code of the key `new` differ from `old`; None if they do not.
+
+    The text is part of a sentence, such as "training.rate was 0.001 and now is 0.002". Of several
+    changed settings, it names only the first in alphabetical order.
+    """
     unread = [folder for folder, files in old.code.items() if _UNREAD in files]
     for folder in unread:
         # Without the old fingerprint, inherited settings are not known either.

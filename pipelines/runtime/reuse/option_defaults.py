@@ -12,10 +12,11 @@ from pipelines.support.importing import user_code
 
 
 def find(root: Path, method: str, reference: str | None) -> dict[str, object]:
-    """The options to which a network's own constructor gives a literal default, with these values.
+    """Return the default of each option of a network, read from the source of its constructor.
 
-    Defaults of base classes and of installed packages are not found. Writing one of those out
-    therefore counts as an edit.
+    Only literal defaults count, such as `channels=64`. Defaults of base classes and of installed
+    packages are not found, so writing one of those out in a profile counts as an edit. The result
+    is empty if the source cannot be found or parsed.
 
     Args:
         root: the workspace.

@@ -66,18 +66,24 @@ class Run:
         return words[words.index(f"--{name}") + 1]
 
     def output(self, folder: str | None = None) -> str:
-        """The hash of the output below `folder`, such as `data/hr`; by default of the first one."""
+        """The hash of the output below `folder`, such as `data/hr`; "" if there is none.
+
+        Without `folder`, it is the hash of the run's first output.
+        """
         for path, md5 in self.outs.items():
             if folder is None or path.startswith(f"{folder}/"):
                 return md5
         return ""
 
     def has_inputs_of(self, other: Run) -> bool:
-        """Whether both runs have the same command, params and dependencies, as DVC compares them."""
+        """Whether both runs have the same command, params and dependencies, as DVC sees them."""
         return (self.command, self.params, self.deps) == (other.command, other.params, other.deps)
 
 
 def folder_of(path: str) -> str:
-    """The part of a path that no user has named: `data/lr` for `data/lr/holidays/bi_x4`."""
+    """The fixed beginning of a path, without the names that a user chose.
+
+    For example, `data/lr/holidays/bi_x4` gives `data/lr`, and `splits/reds.json` gives `splits`.
+    """
     parts = path.split("/")
     return "/".join(parts[:2]) if parts[0] == "data" else parts[0]

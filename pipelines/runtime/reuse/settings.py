@@ -64,11 +64,13 @@ _SAME_AS_UNSET = {
 
 
 def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDefaults) -> Settings:
-    """The effective settings of a run.
+    """Reduce a run's params to the values that can change its result, by dotted name.
 
     Args:
-        inherited: the keys `network` and `training` of its profile with all that they inherit, where
-            the params do not show that. They come from the run's fingerprints.
+        inherited: the complete `network` and `training` of the run's profile, if the profile
+            inherits them. The params show a profile only as it is written, so these values come
+            from the run's fingerprints.
+        option_defaults: looks up a network's default options. An option at its default is left out.
     """
     if run.kind == FOREIGN:
         return {"command": run.command, **_flatten(run.params)}
@@ -119,7 +121,11 @@ def _settings_of_params(key: str, value: Any, run: Run) -> Settings:
 
 
 def _external_applies(external: Mapping[str, Any], run: Run) -> bool:
-    """Whether the keys `corpus` and `degradation` of another tool admit the pair of a run."""
+    """Whether another tool is tested on the corpus and degradation of a run.
+
+    `external` is the tool's entry in params.yaml, whose keys `corpus` and `degradation` can limit
+    it to one of each.
+    """
     *_, corpus, degradation = next(iter(run.outs)).split("/")
     if external.get("corpus") not in (None, corpus):
         return False

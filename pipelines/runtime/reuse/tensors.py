@@ -22,7 +22,11 @@ _METADATA = "vsr"
 
 
 def digest_of_cached(root: Path, cache: Cache, md5: str) -> str:
-    """`digest_of` the safetensors file with this MD5; that MD5 if DVC's local cache lacks it."""
+    """Like `digest_of`, for the safetensors file with this MD5 in DVC's local cache.
+
+    The digest is remembered in the workspace `root`, so each file is read once. If it is not
+    remembered and the cache lacks the file, `md5` itself is returned.
+    """
     note = root / _MEMORY / md5
     with suppress(OSError):
         return note.read_text()

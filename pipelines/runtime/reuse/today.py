@@ -40,32 +40,50 @@ class Files(Protocol):
         """The last run of each stage, from dvc.lock."""
 
     def definition(self, stage: str) -> Run | None:
-        """A stage with today's params and empty hashes; None if it is not defined."""
+        """A stage as it is defined today; None if there is no such stage.
+
+        The run has today's params. Its dependencies and outputs have paths, but empty hashes.
+        """
 
     def maker(self, path: str) -> str | None:
-        """The stage that computes an output; None for code, footage and the like."""
+        """The name of the stage that computes `path`; None for code, footage and the like."""
 
     def hash_of(self, path: str) -> str | None:
-        """Today's hash of a dependency without a `maker`; None if this machine cannot tell."""
+        """Today's hash of a dependency that no stage computes, such as code or footage.
+
+        Returns None if this machine cannot tell, for example because the footage is elsewhere.
+        """
 
     def prior_and_prompt(self, path: str) -> tuple[str | None, str]:
-        """The path of the prior that a guide names, if any, and its prompt."""
+        """The path of the prior's store and the prompt that the guide at `path` would name today.
+
+        The prior is None if the method gets none.
+        """
 
     def source_of(self, stage: str) -> str:
         """Where the footage of a stage `ingest` or `given` is, as params.yaml says it."""
 
     def list_sources(self, stage: str) -> footage.Listing | None:
-        """The clips that such a stage would read now; None if they cannot be listed."""
+        """The clips that a stage `ingest` or `given` would read now; None if they are unknown."""
 
     def notes(self, key: Key) -> footage.Listing:
-        """The clips that a finished run of such a stage has read, given the run's key.
+        """The clips that a finished run of `ingest` or `given` has read, given the run's key.
 
         The result is empty if the run has left no note of them, see `footage.note`.
         """
 
 
 class Today:
-    """The stages of a workspace as they would run now. Each answer is computed once."""
+    """Predicts what each stage of a workspace would read if it ran now, without running any.
+
+    These attributes are functions of a stage's name, and compute each answer once.
+
+    Attributes:
+        run: the stage with the hashes that its dependencies will have; None if it is not defined.
+        key: today's key of the stage.
+        reason: why the stage's last run is outdated; None if it is current, or there is none.
+        may_give_earlier_bytes: whether its output may come out as before, despite a new key.
+    """
 
     def __init__(self, files: Files, index: Index) -> None:
         self.files = files
@@ -112,7 +130,11 @@ class Today:
     def _hash_of_guide(
         self, path: str, prior: str, store: str, prompt: str, recorded: str | None
     ) -> str:
-        """Like `_hash`, for a guide that names the store at `prior`, which will have the hash `store`."""
+        """Like `_hash`, for the guide at `path`.
+
+        The guide names the `prompt`, and the store at the path `prior`. That store will have the
+        hash `store`.
+        """
         if (manifest := self._contents.manifest(store)) is not None:
             return self._contents.add(guides.encode(prior, manifest, prompt))
         if self._contents.is_planned(store):
@@ -260,16 +282,18 @@ class Today:
                 yield path, role
 
     def _maker_of_input(self, path: str, role: str) -> str | None:
+        """The stage that computes an input. For a guide's prior, that is the prior's stage."""
         if role != PRIOR:
             return self.files.maker(path)
         prior, _ = self.files.prior_and_prompt(path)
         return self.files.maker(prior) if prior else None
 
     def _may_give_earlier_bytes(self, stage: str) -> bool:
-        """Whether a stage with a new key may still give the training clips or weights of an old one.
+        """Whether a stage with a new key may still produce the same clips or weights as before.
 
-        Only running it can tell whether edited code, another name of a degradation, or footage that
-        cannot be compared clip by clip changes any byte.
+        That can happen after its code is edited, after a degradation is renamed, or when footage
+        cannot be compared clip by clip. Only running the stage then tells whether any byte changes.
+        Test clips are ignored, because the question is whether a training can be reused.
         """
         key = self.key(stage)
         if key.kind in INGESTS:
@@ -306,7 +330,10 @@ class Today:
 
 
 def agree_except_in(roles: set[str], old: Key, new: Key) -> bool:
-    """Whether two keys have the same inputs, apart from test clips and from these roles."""
+    """Whether two keys have the same inputs, ignoring test clips and the inputs in `roles`.
+
+    A role is the name of an entry of `Key.inputs`, such as `data/lr`.
+    """
     for role in new.inputs.keys() - roles:
         if without_test_clips(old.inputs.get(role, "")) != without_test_clips(new.inputs[role]):
             return False

@@ -29,7 +29,8 @@ class Plan:
     Attributes:
         lines: the explanation for the user.
         reused: the stages that will take finished weights, and so almost no time.
-        twins: for a stage with the same key as another new one, that other stage. It must run first.
+        twins: maps a stage to another new training with the same key, whose weights it will reuse.
+            That other stage must run first.
     """
 
     lines: list[str] = field(default_factory=list)
@@ -38,7 +39,10 @@ class Plan:
 
 
 def make(root: Path, loaded: Params, todo: Collection[str]) -> Plan:
-    """Plan the trainings among the `todo` stages, by the keys that these stages will use.
+    """Predict which of the trainings among the `todo` stages will train, and which are reused.
+
+    `todo` has the names of the stages that DVC will run. The prediction uses the same keys as those
+    stages will.
 
     Raises:
         VSRError: dvc.yaml or dvc.lock is invalid.
@@ -131,7 +135,8 @@ def _may_be_reused(today: Today, stage: str) -> bool:
 def _why_retrained(today: Today, stage: str) -> str:
     old, new = today.index.keys.of(today.files.locked[stage]), today.key(stage)
     if old.does_the_same_as(new):
-        # "The footage changed" would not tell why this edit trains again, when a test clip does not.
+        # Name the clips. "The footage changed" would not explain the retraining, since a changed
+        # test clip causes none.
         clips = changed_clips(old.inputs.get("data/hr", ""), new.inputs["data/hr"])
         if clips:
             return f"its clips changed: {briefly(clips)}"

@@ -28,7 +28,10 @@ from pipelines.support.errors import VSRError
 
 
 class FinishedWork:
-    """The finished runs of a workspace, with the `index` of their keys and the `cache` of their files.
+    """The finished runs of a workspace, and their files.
+
+    `index` finds runs by their keys, `keys` computes a run's key, and `contents` reads what a run's
+    files hold. `cache` is DVC's cache, which has these files.
 
     Args:
         pull: take files that the cache lacks from the DVC remote.
@@ -43,7 +46,7 @@ class FinishedWork:
         self.index = Index(self.keys, self._runs_of_kind)
 
     def supersede(self, runs: Collection[Run]) -> None:
-        """Give these runs the lowest priority, because a forced run is about to do their work again."""
+        """Give these runs the lowest priority for reuse, because a forced run will replace them."""
         for kind in {run.kind for run in runs}:
             for entry in self._records.reading(STAGE_CODE + kind):
                 if Run.from_entry(entry) in runs:
@@ -69,16 +72,20 @@ class FinishedWork:
 
 
 def today(root: Path, work: FinishedWork, unlisted: Collection[str] = ()) -> Today:
-    """Today's keys of the workspace `root`. See `Workspace` for `unlisted`, and for what it raises."""
+    """Build the `Today` of the workspace `root`, which predicts the key of each stage.
+
+    See `Workspace` for the argument `unlisted`, and for the errors.
+    """
     return Today(Workspace(root, work.contents, unlisted), work.index)
 
 
 class Workspace:
-    """Today's state of a workspace, as `today.Files` describes it.
+    """Reads today's state of a workspace. Its methods are described in `today.Files`.
 
     Args:
         contents: receives the files that are computed here, such as today's fingerprints.
-        unlisted: sources in buckets that DVC has found changed. Others count as unchanged.
+        unlisted: the addresses of footage in buckets that is to count as changed. Buckets are never
+            listed here, so all other footage in them counts as unchanged.
 
     Raises:
         VSRError: params.yaml, dvc.yaml or dvc.lock is invalid.
@@ -146,7 +153,10 @@ class Workspace:
         return dvc_hash(self._root, path)
 
     def _guide_from_disk(self, path: str) -> bytes:
-        """The guide that a tool's files give now, or a prior that no stage computes."""
+        """Today's content of the guide at `path`, worked out from the files on disk.
+
+        This is for another tool's guide, and for one that names no prior that a stage computes.
+        """
         method, *pair = guides.cell_of(path)
         if method not in self._loaded.externals:
             return guides.content(self._root, self._loaded, method, *pair)

@@ -3,7 +3,8 @@
 Four patches correct behaviour:
 
 - `dvc_experiments.py` makes `dvc exp run --set-param` and sweeps work.
-- `dvc_verify.py` makes `dvc pull` check downloads from remotes that are defined outside the workspace.
+- `dvc_verify.py` makes `dvc pull` check downloads from remotes that are defined outside the
+  workspace.
 - `loopback.py` and `rendezvous.py` keep local ports on 127.0.0.1, on any version of Ray.
 
 The others save time and change no result; `VSR_SHORTCUTS=0` switches them off. Of these, read
@@ -36,7 +37,9 @@ KNOWN = {"dvc": "3.67.1", "ray": "2.60.0"}
 
 
 def enabled(library: str) -> bool:
-    """Whether to patch `dvc` or `ray`.
+    """Whether to apply the time-saving patches to a library, `dvc` or `ray`.
+
+    They apply if `VSR_SHORTCUTS` is not 0, and the library has the version in `KNOWN`.
 
     Raises:
         VSRError: `VSR_SHORTCUTS` is neither 0 nor 1.

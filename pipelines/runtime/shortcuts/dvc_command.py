@@ -106,7 +106,12 @@ _dump_all, _load_all = Lockfile.dump_stages, Lockfile.load
 
 
 def write_atomically() -> None:
-    """Make DVC replace dvc.lock in one step. It would overwrite it, and a kill would cut it off."""
+    """Patch DVC in this process, so that it replaces dvc.lock in one step.
+
+    DVC itself overwrites the file in place, so a kill could leave half of it.
+
+    A dvc.lock that is not formatted as DVC formats it is still left to DVC's own writer.
+    """
     Lockfile.dump_stages = _dump_stages
 
 

@@ -1,8 +1,8 @@
 """Patches `dvc exp`, so that `--set-param` works on our YAML files and sweeps work as they should.
 
-DVC has no plug-in interface for this. `vsr_dvc.pth` has `install` called when Python starts for `dvc
-exp` in a workspace. The patches only call `pipelines.runtime.sweeps` at the right moments: when an
-experiment is queued, when it starts and ends, and when it is shown or applied.
+DVC has no plug-in interface for this. `vsr_dvc.pth` has `install` called when Python starts for
+`dvc exp` in a workspace. The patches only call `pipelines.runtime.sweeps` at the right moments:
+when an experiment is queued, when it starts and ends, and when it is shown or applied.
 
 DVC applies `--set-param` to mappings loaded by ruamel.yaml, in which an alias is the same object as
 its anchor. It then writes all other values back too, so the new value is either lost or reaches

@@ -29,7 +29,10 @@ def install() -> None:
 def _read_from_memory(
     fs: Any, path: str, key_paths: list[str] | None = None, flatten: bool = False, **options: Any
 ) -> Any:
-    """`read_param_file`, for the way in which stages call it."""
+    """Replaces DVC's `read_param_file`, and parses a file again only if its bytes have changed.
+
+    It handles the calls that DVC makes for a stage's params, and passes all others on to DVC.
+    """
     if options or not key_paths or not flatten:
         return _read_param_file(fs, path, key_paths, flatten, **options)
     # By content: an edit while a command runs must be seen, whatever the file's time says.

@@ -12,7 +12,11 @@ if TYPE_CHECKING:
 
 
 def defined_stage(name: str, root: Path) -> PipelineStage:
-    """Load a DVC stage from dvc.yaml, possibly without its dvc.lock entry (slow to read)."""
+    """Load the stage `name` from the dvc.yaml of the workspace `root`.
+
+    If the shortcuts are enabled, dvc.lock is not read, because that is slow. The stage then lacks
+    the hashes of its last run, so rely only on its definition.
+    """
     from dvc.repo import Repo
 
     if not shortcuts.enabled("dvc"):

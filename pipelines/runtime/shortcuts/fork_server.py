@@ -100,11 +100,12 @@ _FORWARDED = ("SIGINT", "SIGTERM", "SIGHUP")
 def forked_workers(on_demand: bool = False) -> Iterator[None]:
     """Run a fork server during the block, for the workers of a cluster that is started in it.
 
-    A server that is already running is reused. Does nothing outside Linux, where some libraries do
-    not survive a fork.
+    A server that is already running is reused. Does nothing if the shortcuts are off, or outside
+    Linux, where some libraries do not survive a fork.
 
     With `on_demand`, the server imports nothing before its first request, and `forked_python` forks
-    only our stages, except the two that run when there is nothing else to do.
+    only this project's stages. It then does not fork the stages `code` and `source` either. These
+    run even when nothing is stale, and need none of the slow imports.
     """
     from pipelines.runtime import shortcuts
 

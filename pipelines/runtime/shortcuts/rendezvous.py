@@ -56,7 +56,10 @@ def _use_loopback() -> None:
 
 
 def _listen() -> tuple[str, int]:
-    """Start a store's server and return its address. `init_process_group` then shares it."""
+    """Start PyTorch's rendezvous store on 127.0.0.1, and return its host and port.
+
+    `init_process_group` then uses this server, instead of starting one on all interfaces.
+    """
     listener = socket.create_server((_HOST, 0))
     port = listener.getsockname()[1]
     _stores.append(

@@ -8,6 +8,6 @@ hyperparameters needs. `shortcuts/dvc_experiments.py` calls it from inside `dvc`
 - `cluster.py` runs the one Ray cluster that the queue's workers share.
 - `scores.py` gives `dvc exp show` the validation scores.
 
-`hooks/experiments.py` brings the workspace's files into the copy, and `tracking/sweeps.py` shows the
-points in MLflow.
+`hooks/experiments.py` brings the workspace's files into the copy, and `tracking/sweeps.py` shows
+the points in MLflow.
 """

@@ -43,7 +43,7 @@ _WORKER_COMMAND = "queue-worker"
 
 
 def join(root: Path) -> None:
-    """Set this process's environment so that the stages it starts share a cluster with other points.
+    """Set this process's environment so that its stages share a Ray cluster with other points.
 
     That is the cluster at `RAY_ADDRESS` if there is one. Otherwise a local one is started, unless
     it is running already. The cores are divided by the number of the queue's workers.

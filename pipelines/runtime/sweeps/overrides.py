@@ -45,9 +45,11 @@ def write_out_inherited(methods: dict[str, Any], overrides: Sequence[str]) -> No
 
 
 def adding_missing(values: dict[str, Any], override: str) -> str:
-    """Return an override that also works if its entry leaves the key at its default.
+    """Prefix an override with `++` if its key is not written out, so that DVC adds the key.
 
-    A misspelt key is thereby added too, and the check of the params names it afterwards.
+    This lets `-S` set a key that an entry leaves at its default. A misspelt key is added too, and
+    the check of the params reports it afterwards. An override is returned as it is if its key
+    exists, has a `[`, or already begins with `+` or `~`.
 
     Args:
         values: the parsed file that the override applies to.
@@ -70,7 +72,10 @@ def adding_missing(values: dict[str, Any], override: str) -> str:
 
 
 def _depth(values: object, keys: Sequence[str]) -> int:
-    """How many of the `keys` lead from `values` to something that exists."""
+    """How many of the leading `keys` exist as a path into the nested `values`.
+
+    For example, it is 1 for `{"a": {"b": 0}}` and the keys `a`, `c`.
+    """
     for depth, key in enumerate(keys):
         if isinstance(values, dict) and key in values:
             values = values[key]

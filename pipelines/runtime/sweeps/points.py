@@ -47,17 +47,22 @@ class Point:
 
     @property
     def sweep(self) -> str:
-        """The name of its sweep: that of `--name`, to which DVC added a number, else its keys."""
+        """The name of the sweep that this point belongs to.
+
+        DVC numbers the points of `--name rate` as `rate-1`, `rate-2` and so on, which gives `rate`.
+        If the point's name has no such number, the last parts of the swept keys are joined by `-`.
+        """
         numbered = re.fullmatch(r"(.+)-\d+", self.name)
         if numbered:
             return numbered[1]
         return "-".join(key.rpartition(".")[2] for key in self.values)
 
     def experiments(self, loaded: Params) -> list[str]:
-        """The entries of `experiments` whose trainings the sweep compares.
+        """The names of the entries of `experiments` whose trainings the sweep compares.
 
-        These are the `train@` targets, else those whose entry or profile has a swept key. If that
-        is none, the key is further upstream, such as a degradation's, and all of them count.
+        If the point has `train@` targets, these name them. Otherwise they are the experiments whose
+        entry or profile has a swept key. If no experiment has one, the key belongs to an earlier
+        stage, such as a degradation, and all experiments count.
         """
         stages = [StageName(target) for target in self.targets]
         named = [stage.key for stage in stages if stage.group == "train"]
@@ -83,7 +88,10 @@ class Point:
 
 
 def without_validation(loaded: Params, experiments: Sequence[str]) -> list[str]:
-    """One sentence for each corpus on which some of these experiments get no validation score."""
+    """Return warnings about those `experiments` that get no validation score to be chosen by.
+
+    There is one warning for each corpus that lacks validation clips, and it says how to add some.
+    """
     lacking: dict[str, list[str]] = {}
     for name in experiments:
         entry = loaded.experiments[name]

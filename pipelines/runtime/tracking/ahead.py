@@ -27,7 +27,10 @@ class Call(Protocol):
 
 @contextmanager
 def importing_ahead() -> Iterator[Call]:
-    """Fork a process that imports MLflow, and yield a single-use `Call` that runs a function in it.
+    """Import MLflow in a forked process, while the block does the stage's work.
+
+    The block gets a function `call`. `call(function, *arguments)` runs a function that logs to
+    MLflow in the forked process, and waits for it. It can be used only once.
 
     Enter the block before any thread starts, because it forks. The function runs in this process
     instead if MLflow is already imported, or on systems other than Linux, where forking is unsafe.

@@ -40,7 +40,10 @@ class SuiteAlias:
 
     @classmethod
     def find(cls, model: str, suite: str, branch: Branch) -> SuiteAlias:
-        """Look up who owns the alias of a suite."""
+        """Look up a suite's alias in MLflow's registry, as the git branch `branch` sees it.
+
+        `model` is the registered model's default name, `vsr`. The alias need not exist yet.
+        """
         with translate_errors(uri()):
             client = connect(uri())
             model = projects.scoped(client, model)
@@ -62,7 +65,7 @@ class SuiteAlias:
 
     @property
     def name(self) -> str:
-        """The alias on this branch."""
+        """The alias's name on this branch: `best-<suite>`, or `best-<suite>-<branch>`."""
         return self._plain + self.suffix
 
     @property
@@ -70,7 +73,10 @@ class SuiteAlias:
         return f"best-{self.suite}"
 
     def point_at(self, run: Run) -> bool:
-        """Move the alias to the model that a run has logged. Returns whether there is one."""
+        """Move the alias to the model version that a run has logged.
+
+        Returns False, and changes nothing, if the run has logged none.
+        """
         if not models.set_alias(self.model, self.name, run):
             return False
         if self.suffix and self.name not in self.existing:

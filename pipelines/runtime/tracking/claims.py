@@ -17,11 +17,12 @@ _SHOWN = ("verdict", "metric", "seeds", "clips", "title")
 
 
 def log(found: Iterable[claims.Finding], outdated: Collection[str] = ()) -> None:
-    """Log each finding that has a result, and save a view of the current ones.
+    """Log the verdict of each claim as an MLflow run, and save a view of the current ones.
 
-    Logging the same finding again changes nothing. The runs of earlier results stay, with the tag
-    `vsr.current` set to false unless another git branch uses them. So do those of the claims that
-    name `outdated` results.
+    Findings without a measured effect are skipped. Logging the same finding again changes nothing.
+    A claim's earlier runs stay, but get the tag `vsr.current` set to false, unless another git
+    branch uses them. The same happens to the runs of the claims named in `outdated`, whose results
+    are outdated, if they get no new run.
 
     Raises:
         VSRError: MLflow does not answer, or rejects a run.

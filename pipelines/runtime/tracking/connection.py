@@ -140,7 +140,7 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
 
 
 def _has_no_traceback(record: logging.LogRecord) -> bool:
-    """Filter out the database errors that MLflow logs and then raises; we report those ourselves."""
+    """Filter out the database errors that MLflow logs and then raises, which vsr reports itself."""
     return not record.exc_info
 
 
@@ -153,7 +153,8 @@ def experiment_id(
 
     Args:
         name: the experiment's name in the store, see `projects.scoped`.
-        tags: those of a new experiment; by default the current workspace's `projects.creation_tags`.
+        tags: the tags that a new experiment gets; by default `projects.creation_tags` of the
+            current workspace.
     """
     from mlflow.exceptions import MlflowException
 
@@ -242,7 +243,11 @@ def _is_disk_full(store: str, reason: str) -> bool:
 
 
 def is_refusal(error: VSRError) -> bool:
-    """Whether an error from `translate_errors` may mean that a run or experiment is deleted."""
+    """Whether MLflow rejected a request in the way it does for a deleted run or experiment.
+
+    `error` comes from `translate_errors`. Other invalid requests get the same error codes, so the
+    caller must still check whether the run exists.
+    """
     code = getattr(error.__cause__, "error_code", None)
     return code in ("INVALID_PARAMETER_VALUE", "RESOURCE_DOES_NOT_EXIST")
 
@@ -258,7 +263,10 @@ def _http_error(store: str, status: int) -> VSRError:
 
 @contextmanager
 def unless_too_large(what: str) -> Iterator[None]:
-    """Turn `UploadTooLarge` into a warning that names the upload, since no result depends on it."""
+    """Skip the rest of the block with a warning if the server refuses an upload as too large.
+
+    No result depends on an upload. `what` names it in the warning, such as "the model tiny".
+    """
     try:
         yield
     except UploadTooLarge as error:

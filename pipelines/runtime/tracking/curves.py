@@ -12,7 +12,13 @@ from pipelines.support.errors import VSRError
 
 
 def keep(root: Path, run_key: str, run: tracking.Run) -> Points:
-    """Save and return the curves of a run. Raises `VSRError` if MLflow fails."""
+    """Copy the curves of an MLflow run into the workspace `root`, and return them.
+
+    They are saved under the training's `run_key`.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
     run.replace_if_deleted()
     points: Points = {}
     with translate_errors(run.uri):
@@ -25,7 +31,11 @@ def keep(root: Path, run_key: str, run: tracking.Run) -> Points:
 
 
 def recall(root: Path, run_key: str) -> Points:
-    """A training's curves from the workspace, today's store or the local one; empty without any."""
+    """Return the curves of the training with this run key; empty if they are found nowhere.
+
+    The workspace's own copy is tried first, then the configured MLflow store, then the workspace's
+    `mlflow.db`. Curves that come from MLflow are also saved in the workspace.
+    """
     points = curves.read(root, run_key)
     if points:
         return points

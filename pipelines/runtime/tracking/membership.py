@@ -58,7 +58,10 @@ def join(tags: Mapping[str, str], branch: Branch, suites: str | None = None) -> 
 
 
 def leave(tags: Mapping[str, str], branch: Branch) -> Changes:
-    """Return the changes that take a run out of a branch; none if the branch does not use it."""
+    """Return the tag changes that take a run with these `tags` out of a branch.
+
+    The result is empty if the branch does not use the run.
+    """
     members = _members(tags, branch)
     others = _without(members, branch)
     return {} if others == members else _changes(tags, others)
@@ -79,7 +82,10 @@ def _without(members: Mapping[str, str], branch: Branch) -> dict[str, str]:
 
 
 def _changes(tags: Mapping[str, str], members: Mapping[str, str]) -> Changes:
-    """The changes after which a run has exactly these branch tags, and the tags that follow."""
+    """The tag changes after which a run's branch tags are exactly `members`.
+
+    They include the tags that are derived from those: `SUITE`, `CURRENT` and `SUPERSEDED`.
+    """
     wanted: Changes = {key: None for key in tags if key.startswith(_PREFIX)}
     wanted.update(members)
 

@@ -87,7 +87,11 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
 def _loggers(
     report: lineage.Stage, cells: Sequence[Cell], loaded: Params
 ) -> dict[str, dict[str, Callable[[], None] | None]]:
-    """By experiment and run key, the function that logs a current run, if its files are here."""
+    """List the current runs, each with a function that logs it if MLflow lacks it.
+
+    The result is keyed by MLflow experiment, then by run key. The function is None for a network
+    that has no training, or whose record is not in the workspace.
+    """
     root = report.root
     stages = {
         name: replace(report, run_key=_run_key(name, entry), hashes=lockfile.hashes(entry, "deps"))
@@ -157,6 +161,7 @@ def _is_known(records: Records, experiment: str, tags: Mapping[str, str]) -> boo
 
 
 def _announce_project() -> None:
+    """Say under which name MLflow has this project, or warn if it shares another's names."""
     with translate_errors(tracking.uri()):
         client = connect(tracking.uri())
         own, owner = projects.scoped(client, projects.DEFAULT), projects.owner(client)

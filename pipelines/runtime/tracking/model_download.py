@@ -98,4 +98,5 @@ def _download(location: str, store: str, folder: Path) -> None:
 
 
 def _holds(path: Path, sha256: str) -> bool:
+    """Whether there is a file with this SHA-256 at `path`."""
     return path.is_file() and digests.sha256(path) == sha256

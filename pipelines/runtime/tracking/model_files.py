@@ -16,7 +16,12 @@ from pipelines.training.saved_network import WEIGHTS
 
 
 def write(folder: Path, run_id: str, model_id: str) -> None:
-    """Write `MLmodel`, the requirements and the environments, which belong beside `WEIGHTS`."""
+    """Write the files that MLflow needs to load a network into `folder`.
+
+    These are `MLmodel`, `requirements.txt`, `python_env.yaml` and `conda.yaml`. The caller uploads
+    them beside the network's `WEIGHTS`. `run_id` and `model_id` are MLflow's ids of the training's
+    run and of the logged model.
+    """
     from mlflow.models import Model, ModelSignature
     from mlflow.types import Schema, TensorSpec
 

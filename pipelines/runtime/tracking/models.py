@@ -44,10 +44,12 @@ EXTERNAL = "mlflow.model.isExternal"
 def register_model(
     run: Run, name: str, path: str, sha256: str, *, registered: str | None = None
 ) -> None:
-    """Log a trained network as an output of its run. A registered one gets its files by `upload`.
+    """Log a trained network as an MLflow model, which becomes an output of its run.
 
-    Does nothing if the run already has a model with that SHA-256. A failure leaves no model behind.
-    If the server refuses the files as too large, a warning is printed instead of an error.
+    With `registered`, the network's files are uploaded too. Otherwise the model only refers to
+    `path`. Does nothing if the run already has a model with that SHA-256. A failed upload leaves no
+    model behind. If the server refuses the files as too large, a warning is printed instead of an
+    error.
 
     Args:
         run: the training's run.
@@ -116,10 +118,13 @@ def _unfinished_model(
 
 
 def upload(run: Run, model_id: str) -> bool:
-    """Add the files to a model that is only a reference, as all were before release 0.5.
+    """Upload the files of a logged model that so far only refers to its weights by their path.
 
-    It stays one if the workspace lacks the weights with its SHA-256, or they exceed `MAX_BYTES`.
-    Returns whether the model exists; a user may have deleted it.
+    All models of releases before 0.5 are such references. A model stays one if the workspace lacks
+    the weights with its SHA-256, or they exceed `MAX_BYTES`. `run` is the run that logged it.
+
+    Returns:
+        Whether the model exists, uploaded or not. A user may have deleted it.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
@@ -155,9 +160,10 @@ def _upload(client: MlflowClient, run: Run, model_id: str) -> None:
 
 @surviving_deletion
 def link_evaluation(run: Run, model_id: str, dataset: str) -> None:
-    """Make a model an input of an evaluation, and give it that run's scores, for the Models page.
+    """Link the evaluation `run` to the model that it tested, so the model's page shows its scores.
 
-    `dataset` names the input of the run under which the scores are shown.
+    `dataset` is the name of the run's input under which the scores are shown, such as
+    `data/lr/vid4/bi_x4`.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.

@@ -52,7 +52,12 @@ def creation_tags(scoped_name: str) -> dict[str, str]:
 
 
 def scoped(client: MlflowClient, default: str) -> str:
-    """This project's name for the model `vsr` or an experiment `vsr/…`. Other names stay."""
+    """Translate the default name of the model or of an experiment into this project's name for it.
+
+    For example, `vsr/methods` becomes `holidays/methods` for the project `holidays`, if another
+    project of the store already has `vsr`. A name whose first part is not `vsr` is returned as it
+    is. So is every name without `MLFLOW_TRACKING_URI`, since the store is then the workspace's own.
+    """
     if default.partition("/")[0] != DEFAULT or not os.environ.get("MLFLOW_TRACKING_URI"):
         return default
     return _prefix(client, name()) + default.removeprefix(DEFAULT)
@@ -73,7 +78,7 @@ def _prefix(client: MlflowClient, project: str) -> str:
 
 
 def owner(client: MlflowClient) -> str | None:
-    """The project that has the default names in a store; None if they are free."""
+    """The project that uses the names `vsr` and `vsr/…` in a store; None if no project does."""
     model = registered_model(client, DEFAULT)
     if model and model.tags.get(TAG, DEFAULT) != DEFAULT:
         return str(model.tags[TAG])
@@ -85,7 +90,8 @@ def owner(client: MlflowClient) -> str | None:
     if users or _experiments(client, f"name LIKE '{DEFAULT}/%'"):
         return DEFAULT
     if model and tagged and TAG not in model.tags and _PREFIX_TAG not in tagged[0].tags:
-        # Release 0.8 wrote neither tag. The oldest experiment, since renamed, is the first project's.
+        # Release 0.8 tagged neither the model nor the prefix. The oldest experiment, which has
+        # been renamed, then belongs to the first project.
         oldest = tagged[0]
         return DEFAULT if _prefix_of(oldest) == oldest.tags[TAG] else str(oldest.tags[TAG])
     return DEFAULT if model else None

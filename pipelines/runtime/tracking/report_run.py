@@ -71,9 +71,10 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
 def _runs_of(
     cells: list[Cell], experiment: str, tag: str
 ) -> list[tuple[tracking.Run, dict[str, str]]]:
-    """An experiment's runs, with their tags, whose `tag` is the run key of a network in `cells`.
+    """The runs of an MLflow experiment that belong to the networks of `cells`, with their tags.
 
-    The others are of another recipe, or of someone else on the same server.
+    `tag` names the tag in which these runs keep their network's run key. The experiment's other
+    runs are of another recipe, or of someone else on the same server.
     """
     networks = {str(cell.run_key) for cell in cells}
     runs = tracking.find_runs(experiment)

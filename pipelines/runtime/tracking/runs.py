@@ -92,7 +92,11 @@ class _Definition:
 def surviving_deletion(
     method: Callable[Concatenate[Run, _Arguments], None],
 ) -> Callable[Concatenate[Run, _Arguments], None]:
-    """Decorate a function that logs to a run, so that it is repeated in a new run after a deletion."""
+    """Decorate a function that logs to a `Run`, so that it copes with a deleted run.
+
+    If the call fails because someone has deleted the run, it is repeated in a new run. A handle
+    that cannot create one, such as one from `find_runs`, skips the call without an error.
+    """
 
     @wraps(method)
     def attempt(run: Run, /, *arguments: _Arguments.args, **options: _Arguments.kwargs) -> None:
@@ -201,9 +205,11 @@ class Run:
 
     @surviving_deletion
     def curves(self, points: Mapping[int, Mapping[str, float]]) -> None:
-        """Log metrics given as {step: {name: value}}, except at steps a metric has already reached.
+        """Log metrics, given as `{step: {name: value}}`.
 
-        An infinite PSNR is logged as 100 dB, any other infinity as NaN.
+        A point is skipped if the run already has that metric at the same or a later step, so a
+        resumed training logs nothing twice. An infinite PSNR is logged as 100 dB, and any other
+        infinity as NaN.
 
         Raises:
             VSRError: MLflow does not answer or reports an error.
@@ -294,7 +300,7 @@ class Run:
 
     @surviving_deletion
     def add_params(self, params: Mapping[str, str]) -> None:
-        """Log those params that the run lacks. MLflow lets none change its value.
+        """Log those params that the run lacks. MLflow does not allow changing a logged param.
 
         Raises:
             VSRError: MLflow does not answer or reports an error.
@@ -316,7 +322,9 @@ class Run:
 
     @contextmanager
     def working(self) -> Iterator[None]:
-        """End the run after the block: as finished, as killed if it is interrupted, or as failed.
+        """Set the run's final status when the block ends.
+
+        It is FINISHED if the block succeeds, KILLED if a signal interrupts it, and else FAILED.
 
         Raises:
             VSRError: the block succeeded, but MLflow does not answer or reports an error.
@@ -364,9 +372,11 @@ def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
 
 
 def supersede(runs: Mapping[Run, Mapping[str, str]]) -> None:
-    """Take runs, given with their tags, out of the current git branch; see `membership`.
+    """Mark runs as not current on this git branch, because newer results replace them.
 
-    A queued DVC experiment replaces no result, so there this does nothing.
+    `runs` maps each run to its tags, as `find_runs` returns them. A run stays current for other
+    branches that use it; see `membership`. In a queued DVC experiment this does nothing, because
+    such an experiment replaces no result.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.

@@ -203,9 +203,10 @@ def _degradation_tags(params: Params, degradation: str | None) -> dict[str, str]
 def suite_tag(
     params: Params, name: str, corpus: str | None = None, degradation: str | None = None
 ) -> str:
-    """The `vsr.suite` tag: the suites with this method and, if given, corpus and degradation.
+    """The value of the tag `vsr.suite`, which lists the suites that show the method `name`.
 
-    The value is like `|a|b|`, so that a search matches whole names, or `none`.
+    With `corpus` or `degradation`, only suites that also list these count. The value looks like
+    `|a|b|`, so that a search matches whole names. It is `none` if there is no such suite.
     """
     names = [
         key

@@ -18,7 +18,8 @@ _TAG = "vsr.sweep."
 def log(point: Point, root: Path, loaded: Params) -> None:
     """Add the finished trainings of a point to the view of its sweep.
 
-    This follows the stages and is not part of them, because DVC skips a training that it has cached.
+    This is called after the stages and not by them, because DVC skips a training that it has
+    cached.
 
     Args:
         root: the folder in which the point ran.
@@ -48,7 +49,7 @@ def log(point: Point, root: Path, loaded: Params) -> None:
 
 
 def _run_of(record: saved_network.Record, loaded: Params) -> tracking.Run:
-    """The run of a finished training, with its validation score. A store that lacks it gets one."""
+    """Find the MLflow run of a finished training, or create it, and log its validation score."""
     where = f"tags.`{tracking.RUN_KEY}` = '{record['run_key']}'"
     run = next(iter(tracking.find_runs(stage_runs.METHODS, where)), None)
     if run is None:

@@ -12,7 +12,11 @@ VIEWERS = "vsr/viewers"
 
 
 def log(studies: Iterable[Study]) -> None:
-    """Log each study, and tag the suite's other runs as not current. Raises `VSRError` like `Run`."""
+    """Log each viewer study as an MLflow run, and tag its suite's earlier runs as not current.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
     for study in studies:
         run = tracking.Run.find_or_create(
             name=study.suite,

@@ -54,4 +54,4 @@ if sys.argv[0] == "-m":
     # their time.
     gc.disable()
 
-import pipelines  # noqa: E402, F401 - its `moved.py` finds the former names of stages
+import pipelines  # noqa: E402, F401 - its `moved.py` keeps released stage modules importable

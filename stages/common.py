@@ -35,7 +35,8 @@ def main(
     """Run a stage from the command line: `python -m stages.<stage> --<argument> NAME …`.
 
     An error that the user can fix is printed as one sentence, with exit status 1
-    (see `translate_errors`). Its traceback and all output are in the stage's log, which it names.
+    (see `translate_errors`). The message names the stage's log file, which has the traceback and
+    all output.
 
     Args:
         work: the stage's function; receives the parsed arguments.
@@ -89,8 +90,14 @@ def _errors_as_status() -> Iterator[None]:
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     """Start a stage: compute its run key, load params.yaml and create its work folder.
 
-    If the stage has ended before and DVC failed to record it, its outputs are put back and the
-    process exits with status 0.
+    `name` is the stage's name in DVC, such as `train@tiny`. The run key is a hash of the stage's
+    settings, code and input files. Damaged input files are repaired, if there is another copy.
+
+    An earlier run with this key may have finished without DVC recording it, e.g. because DVC was
+    killed. Then the outputs of that run are put back, and the process exits with status 0.
+
+    Returns:
+        The stage, which must be passed to `end`, and the contents of params.yaml.
 
     Raises:
         VSRError: params.yaml is invalid, DVC does not know the stage, or its code was edited during
@@ -107,7 +114,7 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
             f"{name}: {' and '.join(edited)} changed while the stage was starting: run it again."
         )
     integrity.check_inputs(ROOT, stage.inputs)
-    unrecorded.free_recorded(ROOT)  # a plain `dvc repro` would keep them all until it ends
+    unrecorded.free_recorded(ROOT)  # else finished stages' work folders pile up in `dvc repro`
     lineage.start_work(stage)
     if unrecorded.restore(stage):
         end(stage)
@@ -119,7 +126,10 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
 
 
 def check_data(*paths: str) -> None:
-    """Check and repair inputs below `data/` that a stage reads before `begin`, which checks all.
+    """Check and repair the files in `paths`, which are relative to `data/`.
+
+    `begin` does this for all inputs of a stage. So this function is needed only for inputs that are
+    read before `begin`. Clips are not checked here, but when a `Store` reads them.
 
     Raises:
         VSRError: a file is damaged, and there is no other copy.
@@ -130,7 +140,8 @@ def check_data(*paths: str) -> None:
 def end(stage: lineage.Stage) -> None:
     """Finish a stage: check that its inputs did not change, and clear its work folder.
 
-    Call it once the outputs are in place. The folder keeps them until DVC has recorded them.
+    Call it once the outputs are in place. If DVC started the stage and its outputs can be reused,
+    the work folder stays until DVC has recorded them. `begin` can then recover them after a crash.
 
     Raises:
         VSRError: an input changed; the outputs are removed.

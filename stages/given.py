@@ -29,6 +29,7 @@ def run(arguments: Namespace) -> None:
     name = arguments.corpus
     stage, loaded = begin(f"given@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)
+    # A trial without the footage takes its clips from those that the workspace has ingested.
     if sample.link_ingested(stage, loaded, name):
         return end(stage)
     listed = readers.list_given_with_truth(corpus, ROOT)

@@ -14,9 +14,10 @@ from stages.common import ROOT, begin, data, end, main
 def run(arguments: Namespace) -> None:
     """Write `data/guides/<method>`: one JSON file per pair, with the prior and the prompt.
 
-    Dependencies in DVC cannot be conditional. A stage that restores a pair therefore depends on
-    this file, which changes only with the prior of that pair. The files cover all corpora, tested
-    or not, so that editing a test does not make them stale.
+    Dependencies in DVC cannot be conditional, but only some methods have a prior. A stage that
+    restores a pair therefore depends on that pair's file, which changes when its prior or prompt
+    does. The files cover all corpora, tested or not, so that editing a test does not make this
+    stage stale.
     """
     method = arguments.method
     stage, loaded = begin(params.load().stage("guide", method))

@@ -35,11 +35,12 @@ def ingest(arguments: Namespace) -> None:
     name = arguments.corpus
     stage, loaded = begin(f"ingest@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)
+    # A trial without the footage takes its clips from those that the workspace has ingested.
     if sample.link_ingested(stage, loaded, name):
         return end(stage)
     if not isinstance(corpus, params.Embedded):
         log.info(f"ingest {name}: listing the clips of {corpus.source}")
-    if ledger.is_trial():  # its sample is drawn from the splits as they are listed
+    if ledger.is_trial():  # a trial ignores the recorded choice of held-out clips
         hr_clips, lr_clips = readers.list_clips(corpus, ROOT), readers.list_rendered(corpus, ROOT)
     else:
         hr_clips, lr_clips = held_out.list_clips(ROOT, name, corpus)

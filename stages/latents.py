@@ -28,6 +28,7 @@ def run(arguments: Namespace) -> None:
     entry = params.entry("latents", loaded.latents, name)
     start = data("trained", entry.start)
     frames = f"lr/{entry.corpus}/{entry.degradation}"
+    # Fail before the sampling starts if this network has no latents.
     placement.on_worker(lambda: bool(two_stages(networks.load(start / saved_network.WEIGHTS))))
     lr = Store(data(frames))
     prior = prior_store(loaded.experiments[entry.start].prior, frames)

@@ -39,6 +39,7 @@ def run(arguments: Namespace) -> None:
     scales = [record["scale"]]
     if record["any_scale"] and arguments.scales:
         shown = map(float, arguments.scales.split(","))
+        # The network's own scale comes first, because the first measurement is the main one.
         scales = sorted(shown, key=lambda scale: scale != record["scale"])
     shapes = _shapes(trained, record, Store(hr), test, prior)
     earlier.supersede_if_forced(stage)
@@ -68,10 +69,10 @@ def _shapes(
     test: params.Test,
     prior: params.Prior | None,
 ) -> dict[str, object]:
-    """Return the facts of the stage's inputs on which a network's cost depends, as JSON values.
+    """Return the properties of the stage's inputs that decide a network's cost, as JSON values.
 
-    These include the shapes of the weights and frames but not their values, so that a retrained
-    network keeps its timing.
+    An earlier measurement is reused only if these are equal. They include the shapes of the weights
+    and frames but not their values, so a retrained network keeps its timing.
     """
     with safe_open(trained / saved_network.WEIGHTS, "numpy") as file:
         names = file.keys()

@@ -46,8 +46,15 @@ def train(
     """Train a network, resume its training or reuse a finished one, and write it to `out`.
 
     Args:
-        create: makes the network that gets the final weights. Like `build`, it runs on a worker.
-        headline: gives the first note of the record, for the number of steps that were taken.
+        stage, loaded: the running stage and the contents of params.yaml, from `begin`.
+        build: creates the training task. Every worker calls it.
+        schedule: the recipe, with the number of steps.
+        create: creates the network that gets the final weights. It runs on a worker too.
+        record: the network's record so far, with at least `name`, `params` and `notes`. The run
+            key, the device and the outcome of the training are added.
+        out: the folder for the weights and the record.
+        headline: takes the number of steps done, and returns the first note of the record, such as
+            "trained for 500 steps on reds/bi_x4".
 
     Raises:
         VSRError: the recipe does not fit the clips, MLflow does not answer before or after the
@@ -58,6 +65,7 @@ def train(
     task_notes, long, split = placement.on_worker(partial(_inspect, build, schedule))
     show(task_notes)
     tracking.preflight()
+    # `validate_every` is usually no part of the run key, so the record must not change with it.
     recorded_params = {
         key: value
         for key, value in record["params"].items()
@@ -76,7 +84,15 @@ def train(
     }
 
     def save(file: Path, record: Record) -> tuple[Record, list[str], Points, bool]:
-        """Write the network; also return notes, points to log, and whether it restores clips."""
+        """Save the final weights in `file` as a network in `out`, and test it on a long clip.
+
+        `file` is the last training state, or the weights file of a reused training.
+
+        Returns:
+            The completed record; notes on how the training ended; the result of the long clip as
+            points for MLflow's curves; and whether the network restores clips, which a flow network
+            does not.
+        """
         if earlier:
             weights = load_file(files.local(file))
             outcome = earlier.record.get("kept")
@@ -147,6 +163,12 @@ def train(
 def _inspect(
     build: Callable[[], Task], schedule: Schedule
 ) -> tuple[list[Note], long_clip.LongClip | None, str]:
-    """Build a task; return its notes, the excerpt for its check of drift, and its `split_of`."""
+    """Build a task once, to find errors early and to read what the stage needs from it.
+
+    Returns:
+        The task's notes, such as the clips that it leaves out; the excerpt with which the trained
+        network is tested on a long clip, or None if it is not recurrent; and the name of the split
+        that it is validated on, see `split_of`.
+    """
     task = build()
     return getattr(task, "notes", []), long_clip.LongClip.of(task), split_of(task.views, schedule)

@@ -50,9 +50,11 @@ def run(arguments: Namespace) -> None:
 
 
 def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> Restored:
-    """Return the record of a method's restored clips on a pair, which says whether it applies.
+    """Return the record that describes a method's restored clips on a pair.
 
-    The record's `inputs` stay empty, because they are known only once the stage has begun.
+    Its `applicable` is false if the method cannot be tested on the pair, e.g. because their scales
+    differ, and `reason` then says why. Its `inputs` stay empty, because they are known only once
+    the stage has begun.
     """
     params.entry("method", loaded.tested, name)
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
@@ -122,7 +124,12 @@ def restore_clips(
 ) -> None:
     """Restore the test clips of a cell in parallel, and write them to the store `out`.
 
-    `work` is a folder for finished clips, in the work folder of the running `stage`.
+    Args:
+        about: names the method, the pair and the split. It is saved in the store.
+        passes: how a long clip is divided into passes of the network.
+        stage: the running stage, which is `restore`, or `score` if the test keeps no frames.
+        work: a folder within the stage's work folder. It collects the finished clips, so that an
+            interrupted run resumes after them.
     """
     from pipelines.restoring.clips import Restore
     from pipelines.runtime import placement
@@ -177,10 +184,11 @@ def restore_clips(
 
 
 def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> float | None:
-    """Estimate the seconds of work to restore `pixels` LR pixels.
+    """Estimate the seconds of work to restore `pixels` LR pixels, from the checkpoint's size.
 
-    Returns None for a network that adapts to each clip, or whose frozen pretrained parts are not in
-    its checkpoint.
+    The estimate decides whether starting Ray is worthwhile. It is None if the size says too little:
+    for a network that adapts to each clip, or whose frozen pretrained parts are not in its
+    checkpoint.
     """
     from pipelines.runtime import placement
 

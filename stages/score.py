@@ -27,7 +27,10 @@ def run(arguments: Namespace) -> None:
 
 
 def runs_network(names: Sequence[str]) -> bool:
-    """Whether one of these metrics runs a neural network. Release 0.3 had this function here."""
+    """Return whether any of the named metrics runs a neural network.
+
+    This keeps a released import path working. The function is in `evaluation/score_clips.py`.
+    """
     from stages.evaluation import score_clips
 
     return score_clips.runs_network(names)

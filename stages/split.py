@@ -19,6 +19,8 @@ def run(arguments: Namespace) -> None:
     corpus = params.entry("corpus", params.load().corpora, name)
     assert isinstance(corpus, params.Footage)  # no other kind has `hold_out`
     choices = held_out.read(ROOT, name)
+    # If the file has no choice for this `hold_out`, e.g. because it was deleted, recover the
+    # choice from the splits of the clips that were last ingested.
     if not held_out.recorded(corpus, choices):
         choices += held_out.of_last_ingest(ROOT, name, pull=True)
     earlier = held_out.recorded(corpus, choices)

@@ -74,8 +74,9 @@ class Score:
         device: where neural networks of metrics run, `cpu` or `cuda`.
         pictured: the clips to save sample images of; None for all.
         filmed: whether to save a sample video along with the images.
-        motions: the motion of clips by name, if the HR store lacks it.
-        sparse: see `Protocol`.
+        motions: the motion class of clips by name (`slow`, `medium` or `fast`), for clips whose HR
+            store lacks it. Some protocols score only one class.
+        sparse: pairs (metric, n) for the metrics that score only every n-th frame.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -122,7 +123,8 @@ class Score:
             self._device,
             lenient=True,
         )
-        # Only the lead protocol has those metrics, and it may score other clips than this one.
+        # Only the lead protocol, which is the first, has the metrics that compare with LR frames.
+        # It may not apply to this clip.
         lead_applies = applicable[:1] == protocols[:1]
         yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
 
@@ -243,7 +245,10 @@ def score(
 
 
 def _aligned_frames(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
-    """Yield (LR, restored, ground truth) per restored frame, the last cropped to the same size."""
+    """Yield (LR, restored, ground truth) for each restored frame of a clip.
+
+    The ground truth is cropped to the size of the restored frame.
+    """
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
     # An interpolated frame is paired with the preceding LR frame.
     lr_frames = chain.from_iterable(repeat(lr, clip.time_scale) for lr in clip.lr)

@@ -21,7 +21,10 @@ from pipelines.evaluation.score import ClipScore
 
 
 class KnownScores:
-    """The scores and sample files that are known so far.
+    """Collects the scores and sample files of one method on a test pair, so none is computed twice.
+
+    Add earlier results with `add_earlier`. Then score each clip with the metrics that are
+    `missing`, and `add` those scores. `result` merges both.
 
     Args:
         protocols, names: the protocols and metrics that are wanted, in order.
@@ -47,10 +50,11 @@ class KnownScores:
         *,
         only: Collection[str] | None = None,
     ) -> bool:
-        """Take scores of these clips from the result in `folder`, and return whether any was new.
+        """Take the scores of `clips` from the earlier result in `folder`; return if any was new.
 
-        A score that is already known stays, so add the newest result first. A result does not store
-        the parts of a metric of whole sets, nor which frames a metric left out; those stay unknown.
+        A score that is already known stays, so add the newest result first. Nothing is taken from a
+        result with other protocols. Two kinds of metrics are never taken, because a result stores
+        too little of them: those of a whole test set, such as FID, and those that left frames out.
 
         Args:
             edited: metrics not to take.
@@ -97,14 +101,21 @@ class KnownScores:
         return lacking != {clip: self.missing(clip) for clip in clips}
 
     def _is_reusable(self, name: str, result: results.Result) -> bool:
-        """Whether a result stores all that a new one needs of a metric's scores of single clips."""
+        """Whether the clips' scores of the metric `name` can be taken from an earlier result.
+
+        They cannot if the result lacks the metric, if the metric scores the whole test set, or if
+        it left frames out.
+        """
         is_of_whole_set = self._metrics[name].combine is not None
         # `results.gap_note` begins like this if the metric left frames out.
         has_gaps = any(note.startswith(f"{name} (") for note in result.notes)
         return name in result.lead.metrics and not is_of_whole_set and not has_gaps
 
     def add(self, scored: ClipResult, names: Sequence[str]) -> None:
-        """Take these metrics of a clip that has just been scored, and its sample files."""
+        """Record the scores of the metrics `names` for a newly scored clip, and its sample files.
+
+        The versions of the metrics' packages are added to the `details` in `scored`.
+        """
         for score in scored.scores:
             for name, package in versions.of_packages(score.values).items():
                 score.details[name] = score.details.get(name, {}) | package
@@ -116,7 +127,11 @@ class KnownScores:
         return bool(self._sources[clip])
 
     def missing(self, clip: str) -> tuple[str, ...]:
-        """The metrics with which a clip still has to be scored; none if all is known."""
+        """Return the metrics with which a clip still has to be scored; empty if all is known.
+
+        If anything is missing for a clip that has some scores, even only its sample images, the
+        result includes `psnr`.
+        """
         known = self._sources[clip]
         if not known:
             return tuple(self._metrics)

@@ -28,7 +28,12 @@ def score_pair(
 ) -> tuple[ClipScore, list[str]]:
     """Score a clip against its ground truth; return the scores and notes on pairing and alignment.
 
-    With `align`, a detected shift against the ground truth is undone before scoring.
+    Args:
+        name: the clip's name, for the scores and for errors.
+        pair: the restored frames and their ground truth.
+        done: is called with 1 after each frame, to show progress.
+        align: undo a detected shift against the ground truth before scoring. Without it, a shift is
+            only reported in the notes.
 
     Raises:
         VSRError: a file is damaged, or no metric can score the clip.

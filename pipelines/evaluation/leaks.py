@@ -19,9 +19,10 @@ CAVEAT = "tested on clips that it was trained on"
 
 
 def marked(cells: list[Cell], loaded: Params, root: Path) -> list[Cell]:
-    """Return the results with a note on any test clips that their method was trained on.
+    """Return copies of the results `cells`, with notes on test clips that were also trained on.
 
-    Such a result also gets the caveat `CAVEAT`. Each note is printed once.
+    A result with such clips also gets the caveat `CAVEAT`. Each note is printed once. `root` is the
+    workspace, whose HR clips are compared.
     """
     leaks = Leaks(loaded, root / "data" / "hr")
     results = []
@@ -60,9 +61,10 @@ class Leaks:
         self.between = functools.cache(self._between)
 
     def of(self, method: str, tested: str) -> list[Note]:
-        """Return notes on the clips of the corpus `tested` that a method has seen in training.
+        """Return notes on the test clips of the corpus `tested` that `method` has seen in training.
 
-        The trainings of its initial checkpoints count too.
+        The trainings of its initial checkpoints count too. The list is empty if there is nothing to
+        report; see `_between` for the notes.
         """
         notes = []
         for corpus in dict.fromkeys(self._trained_on(method)):
@@ -97,7 +99,10 @@ class Leaks:
         return [Note(text, "warning")] if found else []
 
     def _trained_on(self, name: str) -> Iterator[str]:
-        """Yield the corpora that a network was trained on, at any depth of its initial checkpoints."""
+        """Yield the corpora that the network `name` was trained on.
+
+        This includes those of its initial checkpoint, of that one's initial checkpoint, and so on.
+        """
         if experiment := self._loaded.experiments.get(name):
             if self._loaded.methods[experiment.method][experiment.profile].training:
                 yield experiment.corpus

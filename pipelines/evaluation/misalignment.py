@@ -55,8 +55,13 @@ def notes(clips: Sequence[Clip], what: str) -> list[str]:
 def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list[str]:
     """Return warning sentences on misaligned clips, with advice on how to correct any shift.
 
-    These are the `notes`, followed by the `offset` or `offsets` to set in `entry`, whose key in
-    params.yaml is `key`.
+    They are the `notes`, followed by the `offset` or `offsets` to set in params.yaml.
+
+    Args:
+        what: names the frames, as in `notes`.
+        entry: the external method or the corpus in params.yaml. The advice adds the detected shifts
+            to the offsets that it already has.
+        key: the place of that entry, such as `externals.my_tool`.
     """
     sentences = [f"{note}." for note in notes(clips, what)]
     shifts = {}

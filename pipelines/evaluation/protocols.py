@@ -68,9 +68,10 @@ class Protocol:
             )
 
     def applies_to(self, parameters: Mapping[str, Any], listed: str | None = None) -> bool:
-        """Whether the protocol scores a clip, given the parameters of its HR clip.
+        """Whether the protocol scores a clip. A protocol with a `motion` scores only such clips.
 
-        `listed` is the clip's motion, if the parameters lack it.
+        The clip's motion is the entry `motion` in the `parameters` of its HR clip. If they have
+        none, `listed` is used instead.
         """
         return self.motion is None or parameters.get("motion", listed) == self.motion
 

@@ -22,11 +22,11 @@ MIN_SIMILARITY = 0.95
 MIN_SHARE = 0.25
 """The share of the shorter clip that must be repeated. A common title card is no repetition."""
 STRIDE = 8
-"""Every so many training frames are looked up among all test frames."""
+"""One in this many training frames is looked up among all test frames."""
 
 _SIDE = 32
 _FREQUENCIES = np.arange(1, 13)
-"""Without 0, the frequency of black bars and of the mean brightness."""
+"""The DCT frequencies in a descriptor. 0 is left out: it holds black bars and mean brightness."""
 _WHITENING = np.hypot(*np.meshgrid(_FREQUENCIES, _FREQUENCIES)).astype(np.float32)
 _MIN_NORM = 100.0
 """Frames whose coefficients are about one level or less are blank, and match nothing."""
@@ -39,7 +39,15 @@ _MAX_BUCKET = 8
 def repeats(
     training: Store, trained_on: Iterable[Clip], test: Store, tested: Sequence[Clip]
 ) -> dict[str, str]:
-    """Return the name of a training clip for each of the `tested` clips that repeats one."""
+    """Find the test clips that repeat a training clip, in whole or for at least `MIN_SHARE`.
+
+    Args:
+        training, trained_on: the HR store of the training clips, and those clips.
+        test, tested: the HR store of the test clips, and those clips.
+
+    Returns:
+        For the name of each such test clip, the name of the first training clip that it repeats.
+    """
     if not tested:
         return {}
     index = _Index([_descriptors(test.frames(clip.name)) for clip in tested])
@@ -55,7 +63,10 @@ def repeats(
 
 
 def _descriptors(frames: Iterable[np.ndarray]) -> np.ndarray:
-    """Describe the frames (H, W, 3) uint8 that are not blank by unit vectors, (T, 144)."""
+    """Describe each frame (H, W, 3) uint8 by a unit vector of its low frequencies.
+
+    Blank frames are left out. The result is (number of other frames, 144).
+    """
     vectors = []
     for frame in frames:
         luma = cv2.cvtColor(thinned(frame), cv2.COLOR_RGB2GRAY).astype(np.float32)
@@ -67,7 +78,11 @@ def _descriptors(frames: Iterable[np.ndarray]) -> np.ndarray:
 
 
 class _Index:
-    """The descriptors of several clips, sorted by their hashes. A bucket has one frame per clip."""
+    """Finds the clips that have a frame similar to a given one, without comparing all frames.
+
+    `clips` has the `_descriptors` of each clip. They are sorted by their hashes. A bucket keeps
+    only one frame per clip, so a still scene does not fill it.
+    """
 
     def __init__(self, clips: Sequence[np.ndarray]) -> None:
         shape = _WHITENING.size, _TABLES * _BITS
@@ -84,7 +99,10 @@ class _Index:
         self._rows = np.concatenate(rows)[order]
 
     def matches(self, vectors: np.ndarray) -> Iterator[int]:
-        """Yield, for each descriptor, the numbers of the clips that have a similar one."""
+        """For each descriptor in `vectors`, yield the index of every clip with a similar frame.
+
+        A clip's index is thus yielded once for each descriptor that it matches.
+        """
         for vector, hashes in zip(vectors, self._hashes(vectors), strict=True):
             places = self._keys.searchsorted(hashes)[:, None] + np.arange(_MAX_BUCKET)
             rows = self._rows[places[places < self._keys.searchsorted(hashes, "right")[:, None]]]
@@ -92,6 +110,9 @@ class _Index:
             yield from set(self._clip_of[similar].tolist())
 
     def _hashes(self, vectors: np.ndarray) -> np.ndarray:
-        """The bucket of each descriptor in each table, (T, tables); no two tables share a number."""
+        """Return each descriptor's bucket in each table, (T, tables).
+
+        No two tables share a bucket number, so one sorted array can hold them all.
+        """
         bits = (vectors @ self._planes > 0).reshape(-1, _TABLES, _BITS)
         return bits @ (1 << np.arange(_BITS)) + (np.arange(_TABLES) << _BITS)

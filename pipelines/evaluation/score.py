@@ -28,7 +28,10 @@ from pipelines.support.errors import VSRError
 
 @runtime_checkable
 class Detailed(TypingProtocol):
-    """A measure that reports the versions and settings of its tools."""
+    """A measure that reports the versions and settings of its tools, such as ffmpeg's version.
+
+    A measure is the object that computes one metric for one clip.
+    """
 
     def details(self) -> dict[str, str]:
         """The versions and settings; call it after `finish`."""
@@ -112,6 +115,7 @@ class Scorer:
                 "use a longer clip."
             )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
+        # The frames that each sparse metric scores: the middle one of every `step` frames.
         self._sparse = {
             name: self._scored[min(step, len(self._scored)) // 2 :: step]
             for name, step in protocol.sparse
@@ -258,6 +262,11 @@ class Scorer:
             )
 
     def _record(self, frame: int, metric: Metric, value: float, where: str) -> float:
+        """Add a metric's value for a frame, or for `WHOLE_CLIP`, to the rows; return it as a float.
+
+        Raises:
+            VSRError: the value is not finite. `where` begins the message.
+        """
         value = float(value)
         if not math.isfinite(value):
             raise VSRError(

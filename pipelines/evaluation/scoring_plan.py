@@ -39,7 +39,7 @@ class ScoringPlan:
     hr: Store
     lr: Store
     motions: Mapping[str, str]
-    """The motion of clips by name, if the HR store lacks it."""
+    """The motion class of clips by name, such as `fast`, for clips whose HR store lacks it."""
     clips: list[str]
     """The restored clips that at least one protocol scores."""
     incomplete: bool
@@ -111,7 +111,9 @@ def make_plan(
     clips = _choose_clips(hr, list(restored.clips), test_protocols, corpus, motions)
     notes = _pair_notes(test, lr, clips)
     incomplete = is_incomplete(restored, hr)
-    if not incomplete:  # a partial clip may begin with an interpolated frame, so it has no parts
+    # A partial clip may begin with an interpolated frame, so its given and interpolated frames are
+    # not scored separately.
+    if not incomplete:
         test_protocols = protocols.with_parts(test_protocols, fit.time_factor(lr.clip(clips[0])))
     metric_names, skipped = _choose_metrics(
         test,
@@ -186,7 +188,11 @@ def _why_no_redegrading(restored: Store, lr: Store, incomplete: bool) -> str | N
 def _choose_metrics(
     test: params.Test, has_truth: bool, no_redegrading: str | None
 ) -> tuple[list[str], dict[str, str]]:
-    """Return the metrics of a test to compute, and the reason for skipping each of the others."""
+    """Return the metrics of a test to compute, and the reason for skipping each of the others.
+
+    `no_redegrading` is the result of `_why_no_redegrading`. A metric is skipped if it is optional
+    and not installed, or if it needs a ground truth or a degradation that the clips lack.
+    """
     left_out = unavailable(test.optional or ())
     if not has_truth:
         for name in test.metrics:

@@ -178,6 +178,10 @@ class Search:
         return gain > _DRIFT_GAIN and not self._is_unrelated(other, [sample])
 
     def _is_unrelated(self, place: _Place, samples: Sequence[int] = ()) -> bool:
+        """Whether the clips show different scenes at the offset `place`, judged by thumbnails.
+
+        By default, all samples that have a ground-truth frame at that offset are compared.
+        """
         samples = samples or self._samples_at(place[0])
         restored = np.stack([_thumbnail(self._restored[sample]) for sample in samples])
         truth = np.stack([_thumbnail(self._window(sample, place)) for sample in samples])
@@ -205,6 +209,7 @@ class Search:
         return np.asarray(np.sum(planes, axis=0, dtype=np.float64))
 
     def _coarse_error(self, lag: int) -> float:
+        """Return the lowest error over all spatial offsets at a `lag`, on downscaled frames."""
         step = max(1, min(self._truth[self.samples[0]].shape) // _COARSE_SIDE)
         return float(self._errors(lag, step).min()) / len(self._samples_at(lag))
 
@@ -224,6 +229,7 @@ class Search:
         return 10 * math.log10(self._error(baseline, samples) / self._error(place, samples))
 
     def _error(self, place: _Place, samples: Sequence[int]) -> float:
+        """Return the mean squared error of the luma of these samples at the offset `place`."""
         sums = [
             cv2.norm(self._window(sample, place), self._restored[sample], cv2.NORM_L2SQR)
             for sample in samples

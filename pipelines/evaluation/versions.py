@@ -27,7 +27,11 @@ _PACKAGES = {"lpips": "torchmetrics", "dists": "torchmetrics", "fid": "torch-fid
 
 
 def of_packages(names: Iterable[str]) -> dict[str, dict[str, str]]:
-    """Return the name and version of the package that computes each metric, if it is not ours."""
+    """Return the third-party package that computes each of the metrics `names`, with its version.
+
+    An entry looks like `{"lpips": {"package": "torchmetrics 1.4.0"}}`. Metrics that the project or
+    the user's own code computes have none.
+    """
     tools = {}
     for name in names:
         extra = metrics.get(name).extra
@@ -38,7 +42,11 @@ def of_packages(names: Iterable[str]) -> dict[str, dict[str, str]]:
 
 
 def merge(of_clips: Iterable[Tools]) -> dict[str, dict[str, str]]:
-    """Combine the tools of several clips. Different versions are all named, joined by "and"."""
+    """Combine the versions and settings that several clips were scored with, metric by metric.
+
+    If the versions differ, all are named, as in "torchmetrics 1.4.0 and torchmetrics 1.5.0". Of any
+    other setting, the last value is kept.
+    """
     merged: dict[str, dict[str, str]] = defaultdict(dict)
     for tools in of_clips:
         for metric, details in tools.items():

@@ -1,3 +1,3 @@
-"""Keeps the former import path of `Allocations` working."""
+"""Keeps a released import path of `Allocations` working."""
 
 from pipelines.restoring.meta_counters import Allocations as Allocations

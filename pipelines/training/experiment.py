@@ -35,7 +35,15 @@ _OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "f
 
 @dataclass(frozen=True)
 class Setup:
-    """The experiment `name` in a workspace with the folder `data`. It can be sent to a worker."""
+    """Builds the network, the training task and the record of one experiment.
+
+    It holds only plain data, so it can be sent to a worker.
+
+    Args:
+        loaded: the contents of params.yaml.
+        name: the experiment's key under `experiments`.
+        data: the workspace's folder `data`.
+    """
 
     loaded: Params
     name: str
@@ -43,10 +51,12 @@ class Setup:
 
     @property
     def entry(self) -> Experiment:
+        """The experiment's entry in params.yaml."""
         return self.loaded.experiments[self.name]
 
     @property
     def profile(self) -> Profile:
+        """The profile of the experiment's method, with its options and its training recipe."""
         return self.loaded.methods[self.entry.method][self.entry.profile]
 
     @property
@@ -73,9 +83,16 @@ class Setup:
     def plan(
         self, training: Training, cuts: Cuts | None, cut_notes: list[str]
     ) -> tuple[Callable[[], Restoration], Record]:
-        """Check the network, and return a function that builds its task, and its record so far.
+        """Prepare the experiment's training, after checking that the network fits it.
 
-        `cuts` are the scene cuts that no sample may span.
+        Args:
+            training: the recipe.
+            cuts: the scene cuts that no sample may span.
+            cut_notes: notes on the scene cuts, for the record.
+
+        Returns:
+            A function that each worker calls to build the training task, and the part of the
+            network's record that is known before the training.
         """
         entry, profile = self.entry, self.profile
         network, beginning = self._initialise()
@@ -120,7 +137,11 @@ class Setup:
         return build, record
 
     def _test_shapes(self, scale: float) -> Iterator[rehearsal.Shape]:
-        """Yield the shapes of the LR clips to validate and test on, as far as they are ingested."""
+        """Yield (frames, height, width) of each LR clip that will be validated or tested on.
+
+        The sizes are those of the HR clips divided by `scale`. Corpora that are not yet ingested
+        are skipped.
+        """
         tested = [(corpus, test.split) for corpus, test in self.loaded.tests.corpora.items()]
         for corpus, split in (self.entry.corpus, "validation"), *tested:
             if files.local(self.data / "hr" / corpus / MANIFEST).is_file():
@@ -131,7 +152,11 @@ class Setup:
     def adopt_start(self, run_key: str) -> None:
         """Save an experiment that has no training, with the weights of its initial checkpoint.
 
-        The weights then run under another profile, or as a part of another network.
+        The weights then run under another profile, or as a part of another network. They are
+        written to `data/trained/<experiment>`, with the stage's `run_key` in their record.
+
+        Raises:
+            VSRError: the initial checkpoint lacks a parameter of the network.
         """
         entry, profile = self.entry, self.profile
         network, beginning = self._initialise()
@@ -212,7 +237,11 @@ def own_code_note(training: Training) -> list[str]:
 
 
 def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
-    """Return a note for the record if the experiment does not use the published profile."""
+    """Return a note for the record if the experiment does not use the published profile.
+
+    `profiles` are the names of its method's profiles. The list is empty if the experiment uses the
+    published one, or if the method has none.
+    """
     published = published_profile(profiles, experiment.corpus)
     if published not in profiles or experiment.profile == published:
         return []

@@ -38,7 +38,7 @@ def _weighted_means(parts: list[tuple[float, dict[str, Tensor]]]) -> dict[str, T
 
 
 def _real_parameters(network: nn.Module) -> list[Tensor]:
-    """The parameters that can be averaged, which are all but those of integers."""
+    """The parameters that can be averaged: those of floating-point or complex numbers."""
     return [each for each in network.parameters() if each.is_floating_point() or each.is_complex()]
 
 
@@ -66,9 +66,12 @@ class Learner:
         ]
 
     def begin(self, schedule: Schedule, device: torch.device, sharded: bool = False) -> None:
-        """Create the optimiser and the moving average, with the network on `device`.
+        """Move the network to `device`, and create the optimiser and the moving average.
+
+        Call it before any step, and before `restore`.
 
         Args:
+            schedule: the length, seed and precision of the training.
             sharded: each rank keeps the optimiser's state of a part of the parameters (Rajbhandari
                 et al., "ZeRO", SC 2020, stage 1).
         """
@@ -84,7 +87,8 @@ class Learner:
             for network in {self.network, self.final}:
                 set_layout(network, torch.channels_last)
                 use_native(network)
-        # Other buffers are caches, whose shapes may follow the input.
+        # Only the buffers in the state dict are copied to the moving average. The others are
+        # caches, whose shapes may follow the input.
         self._saved_buffers = dict(self.network.named_buffers()).keys() & self.network.state_dict()
         optimisation.begin(schedule, sharded)
         self._optimiser = optimisation.optimiser
@@ -97,7 +101,7 @@ class Learner:
         return self.network if self._average is None else self._average
 
     def frozen_weights(self, iterations: int) -> dict[str, Tensor]:
-        """The parameters that no step of a training of this length updates, by name."""
+        """Return the parameters that stay frozen for all `iterations` steps, by name."""
         thawing = [group for group in self.groups if group.frozen < iterations]
         trained = set(map(id, parameters_in(thawing)))
         return {
@@ -212,6 +216,10 @@ class Learner:
             self._scaler.load_state_dict(state["scaler"])
 
     def _check(self, loss: Tensor, norm: Tensor, step: int, rate: float) -> None:
+        """Raise `VSRError` if the loss or the `norm` of its gradient is not finite.
+
+        `step` and the learning `rate` are for the message.
+        """
         # The gradient norm is the same on every rank, so all ranks stop together. If only one rank
         # has an infinite loss, Ray stops the others. The loss needs a check of its own: differences
         # whose squares overflow give an infinite loss with a gradient of 0. With loss scaling an

@@ -64,12 +64,15 @@ class Task(Protocol[View, Validated]):
 
     @property
     def frozen(self) -> Mapping[str, str]:
-        """The sha256 of each pretrained file that the training uses unchanged, by name."""
+        """The SHA-256 of each pretrained file that the training uses unchanged, by name.
+
+        An example is the VGG of a perceptual loss. A training does not resume if one has changed.
+        """
         ...
 
     @property
     def views(self) -> Sequence[View]:
-        """The items to validate on."""
+        """The items to validate on, usually clips. `validate` is called once with each."""
         ...
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
@@ -150,9 +153,10 @@ def fit(
             steps. Pass it on all ranks or on none, because they share the work.
         on_checkpoint: called on every rank at the same steps as `on_validate`, except before the
             first. The state holds references to live tensors: write it before returning.
-        checkpoint_at: a Unix time, the same on all ranks. The first step that ends after it has a
-            checkpoint too.
-        checkpoint_every: seconds since the last checkpoint after which the next step has one too.
+        checkpoint_at: a Unix time, the same on all ranks. An extra checkpoint is made after the
+            first step that ends later than this.
+        checkpoint_every: a time in seconds. An extra checkpoint is made after any step that ends at
+            least this long after the last checkpoint.
 
     Returns:
         The final state, equal to that of the last checkpoint; see `pipelines.training.state`. With
@@ -336,8 +340,13 @@ class _Updates:
             buffer.copy_(value)
 
     def _loss(self, learner: Learner) -> nn.Module:
+        """Return a module that computes a learner's loss, set up for the number of ranks.
+
+        With several ranks, it is wrapped in `DistributedDataParallel`. A user's network is not
+        wrapped, see `ranks.py`; it only gets the weights of rank 0 here.
+        """
         # DistributedDataParallel exchanges the gradients of those parameters that require them when
-        # it is created.
+        # it is created. So `_update` calls this again whenever a group is unfrozen.
         loss = _Loss(self._task, learner)
         if self._world == 1:
             return loss

@@ -65,7 +65,11 @@ class MetaTransfer(Restoration):
         return self.terms(float_outputs(outputs), task, task["hr"])
 
     def adapted(self, learn: Learn, task: Batch) -> Weights:
-        """Run the inner loop of gradient descent on a task; return the new weights (Eqs. 5, 6)."""
+        """Adapt the weights to one task by the inner loop's gradient descent (Eqs. 5, 6).
+
+        A task is one sample of `MetaTasks.batch`. The network itself is not changed. The result has
+        the adapted weights by their names in `learn`, for `functional_call`.
+        """
         meta = self.training.meta
         assert meta is not None
         weights: Weights = {

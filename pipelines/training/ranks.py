@@ -13,7 +13,11 @@ from torch import Tensor, distributed, nn
 
 
 def average_gradients(network: nn.Module) -> None:
-    """Replace each gradient by its mean over the ranks. One that no rank has stays None."""
+    """Replace each parameter's gradient by its mean over the ranks. All ranks must call it.
+
+    A rank that did not use a parameter counts with a gradient of zero. If no rank used it, its
+    gradient stays None.
+    """
     parameters = [each for each in network.parameters() if each.requires_grad]
     if not parameters:
         return

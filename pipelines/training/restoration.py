@@ -100,10 +100,10 @@ class Restoration:
         return losses
 
     def terms(self, outputs: dict[str, Tensor], batch: Batch, truth: Tensor) -> dict[str, Tensor]:
-        """Compute the recipe's loss terms from the outputs of `Network.learn`.
+        """Return the recipe's weighted loss terms by name, except the adversarial one.
 
-        An output's target is the tensor of the same name in the batch if there is one, else
-        `truth`.
+        `outputs` are those of `Network.learn`. Each is compared with the tensor of the same name in
+        `batch` if there is one, such as `between`, and otherwise with the HR clips `truth`.
         """
         targets = {name: batch[name] for name in outputs if name in batch}
         losses = {
@@ -111,7 +111,8 @@ class Restoration:
             for term in self._terms
         }
         for term in self._terms:
-            # The sum is over the global batch, so scale up the mean over its parts.
+            # A summed loss is defined over the global batch, but the loop averages the losses of
+            # its micro-batches. This factor turns that mean into the sum.
             if term.summed:
                 losses[term.name] = losses[term.name] * (self.training.batch / len(truth))
         return losses

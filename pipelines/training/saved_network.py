@@ -74,7 +74,10 @@ class Record(TypedDict, total=False):
     time_scale: int
     any_scale: bool
     priors: list[str]
-    """These four fields copy `models.Network`, and decide which pairs it can be tested on."""
+    """The fields from `scale` to `priors` copy the attributes of `models.Network`.
+
+    They decide which pairs the network can be tested on, without the need to load it.
+    """
     pretrained: dict[str, dict[str, str | None]]
     """The location, SHA-256 and licence of each frozen part."""
     sha256: str
@@ -91,8 +94,11 @@ class Record(TypedDict, total=False):
 class Origin:
     """A trained network that serves as an initial checkpoint.
 
-    It has a name, a short description (`note`), a file of `weights`, and the names of its
-    subnetworks that began with `random` weights.
+    Attributes:
+        name: its name in params.yaml.
+        note: the first note of its record, which says how it was made.
+        weights: its weights file.
+        random: the names of its subnetworks that began with random weights.
     """
 
     name: str
@@ -147,7 +153,7 @@ def read(folder: Path) -> Record:
 
 
 def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
-    """Return a record in today's format. `path` is its file, for the error if it is too new."""
+    """Return a record in the current format. `path` is its file, for the error if it is too new."""
     check_version("record of a network", path, record.get("version"), VERSION)
     if "parts" in record:
         return {**record, "parts": [_current(part, path) for part in record["parts"]]}
@@ -178,7 +184,7 @@ def has_weights(folder: Path) -> bool:
 
 
 def adaptation(record: Record) -> params.Adaptation | None:
-    """Return a record's settings for adapting to each clip, or None if the network does not."""
+    """Return the settings by which a network adapts to each clip; None if it does not adapt."""
     settings = record.get("adaptation")
     return None if settings is None else params.Adaptation.model_validate(settings)
 

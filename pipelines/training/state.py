@@ -52,12 +52,15 @@ def save(state: State, path: Path) -> None:
 
 
 class Checkpoints:
-    """Saves a training's states at `path` without the weights that it never updates.
+    """Saves a training's states, leaving out the frozen weights, which the training never updates.
 
-    Those are written once, to `FROZEN` beside it. The key `omitted` of a state has their checksum.
+    This keeps the checkpoints of a mostly frozen network small. The frozen weights are written
+    once, to the file `FROZEN` in the same folder. A state has their checksum under the key
+    `omitted`, so that loading it can check that the two files belong together.
 
     Args:
-        frozen: returns those weights of the first learner, by name.
+        path: the state file.
+        frozen: returns the frozen weights of the first learner, by name.
     """
 
     def __init__(self, path: Path, frozen: Callable[[], dict[str, Tensor]]) -> None:
@@ -66,9 +69,13 @@ class Checkpoints:
         self._written: int | None = None
 
     def save(self, state: State) -> None:
-        """Write a state atomically, without the frozen weights that still have their values."""
+        """Write a state atomically, after `save_frozen` has brought the frozen weights up to date.
+
+        A tensor is left out of the state only if it equals the frozen weight of the same name.
+        """
         if frozen := self._frozen():
-            state = {**state, "omitted": self.save_frozen()}  # a network may change them itself
+            # Checked at every checkpoint, because a network may change frozen weights itself.
+            state = {**state, "omitted": self.save_frozen()}
 
             def without_frozen(weights: dict[str, Tensor]) -> dict[str, Tensor]:
                 return {
@@ -81,7 +88,10 @@ class Checkpoints:
         save(state, self._path)
 
     def save_frozen(self) -> int:
-        """Write the frozen weights unless this process has, and return their checksum."""
+        """Write the frozen weights to the file `FROZEN`, and return their checksum.
+
+        Nothing is written if there are none, or if this object has already written the same ones.
+        """
         frozen = self._frozen()
         if (crc := checksum(frozen)) != self._written and frozen:
             _write(self._path.with_name(FROZEN), partial(torch.save, frozen), keep=False)
@@ -90,7 +100,10 @@ class Checkpoints:
 
 
 def _map_weights(state: State, change: Callable[[dict[str, Tensor]], dict[str, Tensor]]) -> State:
-    """Apply a function to the first learner's current, averaged and best weights."""
+    """Return a state with `change` applied to the first learner's weights.
+
+    It is applied to each of the current, the averaged and the best weights that the state has.
+    """
     name, first = next(iter(state["learners"].items()))
     first = first | {key: change(first[key]) for key in ("network", "average") if first[key]}
     best = state["selection"]["best"]
@@ -136,9 +149,13 @@ def newest(
 ) -> State | None:
     """Load the training state to resume from.
 
-    This is the state at `path` or, if that is missing or unreadable, the previous one. An
-    unreadable state is reported through `say`. The weights that it omits are taken from
-    `frozen` if these are the same, so that their file is not needed.
+    This is the state at `path` or, if that is missing or unreadable, the previous one.
+
+    Args:
+        say: is called with a message if the state at `path` is unreadable.
+        frozen: the network's frozen weights, if the caller has them. `Checkpoints` leaves these out
+            of a state. If their checksum is the one in the state, they are filled in from here;
+            otherwise they are read from the file `FROZEN`.
 
     Returns:
         None if there is no state.
@@ -166,7 +183,9 @@ def _previous(path: Path) -> Path:
 
 
 def load(path: Path, frozen: dict[str, Tensor] | None = None) -> State:
-    """Map a state into memory, on any node. See `newest` for `frozen`.
+    """Load the training state at `path`, which may be on another node of the cluster.
+
+    Its tensors are memory-mapped from the file, on the CPU. See `newest` for `frozen`.
 
     Raises:
         VSRError: it cannot be read, or is of a newer format.
@@ -175,7 +194,10 @@ def load(path: Path, frozen: dict[str, Tensor] | None = None) -> State:
 
 
 def _current(stored: dict[str, Any], path: Path, frozen: dict[str, Tensor] | None) -> State:
-    """Convert the content of a state file, of this or an older version, to the current `State`."""
+    """Convert the content of a state file, of this or an older version, to the current `State`.
+
+    Frozen weights that the file omits are filled in, as `newest` describes.
+    """
     check_version("training state", path, stored.pop("version", None), VERSION)
     if (crc := stored.pop("omitted", None)) is not None:
         if not frozen or checksum(frozen) != crc:
@@ -193,7 +215,11 @@ def _current(stored: dict[str, Any], path: Path, frozen: dict[str, Tensor] | Non
 
 
 def is_damaged(file: BinaryIO) -> bool:
-    """Whether a state file fails the CRCs of its ZIP archive, which `torch.load` ignores."""
+    """Whether a state file is truncated or fails the CRCs of its ZIP archive.
+
+    `torch.load` ignores the CRCs, so it would load damaged weights without an error. A file that is
+    clearly no ZIP archive does not count as damaged.
+    """
     try:
         with zipfile.ZipFile(file) as archive:
             return archive.testzip() is not None

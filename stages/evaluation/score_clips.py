@@ -40,9 +40,10 @@ from stages.common import ROOT, begin, data, end
 
 
 def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
-    """Score a method's restored clips on one test pair, write the result and log it to MLflow.
+    """Score the method `name` on one test pair, write the result and log it to MLflow.
 
-    `log` runs the MLflow call, possibly in another process; see `importing_ahead`.
+    `log` is called with a function that uses MLflow, followed by its arguments. It runs that
+    function, possibly in another process that has already imported MLflow; see `importing_ahead`.
     """
     stage, loaded = begin(params.load().stage("score", name, corpus, degradation))
     label = f"score {name} {corpus} {degradation}"
@@ -77,9 +78,10 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
 
 
 def _restore_now(stage: Stage, about: Restored, passes: params.Passes) -> Store:
-    """Restore the clips of a test with `keep_frames: false`, which the stage `restore` left out.
+    """Restore the clips of a test with `keep_frames: false`, and return their store.
 
-    They go into the work folder, which is deleted when the stage ends.
+    For such a test, the stage `restore` writes no frames. Here they go into the work folder of
+    `stage`, so they are deleted when the stage has ended.
     """
     from stages.restore import restore_clips
 
@@ -202,7 +204,7 @@ def _show_result(plan: ScoringPlan, result: Result, label: str) -> None:
 
 
 def _show_scored(scored: list[ClipResult]) -> None:
-    """Print the scores of the clips that did not fail."""
+    """Print the scores of each clip, one line per protocol. Used when other clips have failed."""
     for result in sorted(scored, key=lambda result: result.clip):
         for score in result.scores:
             print(f"{result.clip}: {_format_scores(score.values)} ({score.protocol})")

@@ -123,7 +123,11 @@ def _check_offsets(name: str, external: params.External, loaded: params.Params, 
 def _by_command(
     name: str, external: params.External, lr: Store, pair: tuple[str, str], scratch: Path
 ) -> Made:
-    """Return a function that restores an LR clip by running the method's command."""
+    """Return a function that restores an LR clip by running the method's command.
+
+    `pair` is (corpus, degradation), and chooses the folder of the logs. `scratch` is a folder for
+    the command's temporary files.
+    """
     tool = shared.tool(name, external)
 
     def made(clip: Clip) -> tuple[Footage, str]:
@@ -145,7 +149,14 @@ def _take(
     work: Path,
     label: str,
 ) -> list[Clip]:
-    """Write the tool's output for each unfinished clip to `work`; return these clips as restored.
+    """Write a tool's output for the LR `clips` to the folder `work`; return the restored clips.
+
+    Clips that an interrupted run has already finished in `work` are not written again.
+
+    Args:
+        name, external: the external method's name, and its entry in params.yaml.
+        made: returns the tool's output for an LR clip.
+        label: names the work in the progress display and in errors.
 
     Raises:
         VSRError: with the reason for every clip that failed; the others stay in the work folder.
@@ -215,7 +226,11 @@ def _write(
 def _warnings(
     name: str, external: params.External, taken: Sequence[Clip], guesses: Sequence[str]
 ) -> list[str]:
-    """Return the warnings that `vsr score` would print for these results, plus any lossy codec."""
+    """Return warnings on a tool's restored clips, `taken`, as sentences.
+
+    They name the guesses that were made in reading the tool's output, any lossy codec, and any
+    misalignment. `guesses` are those that concern the whole folder of results, not a single clip.
+    """
     clips_of: dict[str, list[str]] = {}
     for clip in taken:
         parameters = clip.attributes.parameters
@@ -233,7 +248,11 @@ def _warnings(
 
 
 def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str], list[str]]:
-    """Return the `notes` and `caveats` that describe the restored clips in the result."""
+    """Return the `notes` and `caveats` for the result of a tool's restored clips, `taken`.
+
+    The notes say where the frames come from, how they were fitted to the ground truth, and whether
+    they are lossy or misaligned. The caveats are short labels for the last two.
+    """
     parameters = [clip.attributes.parameters for clip in taken]
     fits = [TypeAdapter(conformance.Fit).validate_python(entry["fit"]) for entry in parameters]
     origin = (

@@ -28,22 +28,36 @@ _OURS = (
 
 
 def tool(name: str, external: External) -> Tool:
-    """Return the `Tool` that runs an external method's command in the user's own environment."""
+    """Return the `Tool` that runs an external method's command in the user's own environment.
+
+    The variables that point to this stage's Python and cluster are removed, because the tool may
+    have a Python of its own.
+    """
     environment = {key: value for key, value in os.environ.items() if key not in _OURS}
     environment["PATH"] = inputs.search_path()
     return Tool(name, external, inputs.working_folder(external, ROOT), environment)
 
 
 def log(name: str, *keys: str) -> Path:
-    """Return the path of the log file for the command's output on one clip.
+    """Return the path of the file that logs what an external method's command prints in one run.
 
     The log is not an output of the stage, because it differs from run to run.
+
+    Args:
+        name: the name of the external method.
+        keys: what the command runs on, such as the corpus, the degradation and the clip. The last
+            key names the file, and the others its folders. For example,
+            `log("tool", "vid4", "bi_x4", "city")` is `.vsr/logs/tool/vid4/bi_x4/city.log`.
     """
     return ROOT.joinpath(".vsr", "logs", name, *keys[:-1], f"{file_name(keys[-1])}.log")
 
 
 def run_key(name: str, external: External) -> str:
-    """Hash an external method's name and settings, to replace a training's run key in results."""
+    """Return a hash of an external method's name and settings.
+
+    A result identifies its network by the run key of its training. An external method has no
+    training, so its results carry this hash instead.
+    """
     return hashlib.sha256(
         f"{name} {external.model_dump_json(exclude_none=True)}".encode()
     ).hexdigest()[:16]

@@ -23,7 +23,8 @@ log = logging.getLogger("stages.preflight.check")
 def run(arguments: Namespace) -> None:
     """Check params.yaml, link the data sets that it names and download the weights it needs.
 
-    It prints the keys in which the sides of each claim differ. The stage has no output.
+    For each claim, it prints the settings in which the experiments differ from their controls, so
+    that an unintended difference shows before training. The stage writes no output file.
     """
     loaded = params.load()
     protocols.check(loaded)
@@ -40,6 +41,7 @@ def run(arguments: Namespace) -> None:
     locations.link_all(ROOT, loaded)
     selection = cells_file.selected(ROOT, loaded)
     selected = selection.stages(loaded)
+    # A cell is (method, corpus, degradation).
     for axis, listed in (1, loaded.tests.corpora), (2, loaded.tests.degradations):
         for name in sorted({*listed} - {cell[axis] for cell in selection.cells}):
             print(f"no method is tested on {name}: name it in a suite, or set `cells: all`.")
@@ -50,7 +52,8 @@ def run(arguments: Namespace) -> None:
         print(f"no training or test reads {stage}: to compute it, name it as a target.", flush=True)
     readiness.check(loaded, [each for each in readiness.all_stages(loaded) if each not in priors])
     if loaded.claims:
-        # `vsr repro` shows a stage's last line as its result, which would tear it from its list.
+        # `vsr repro` shows a stage's last line apart, as its result. Without this line, that could
+        # be the last item of a claim's list of differences.
         print("found no error in params.yaml, the networks or their weights")
 
 

@@ -21,6 +21,7 @@ def run(arguments: Namespace) -> None:
     name = arguments.corpus
     loaded = params.load()
     source = params.entry("corpus", loaded.corpora, name).source
+    # `vsr repro` has already written the checksum, before it started any stage.
     if settings.REFRESHED.get() == str(ROOT) and (ROOT / sources.checksum_file(name)).is_file():
         return
     sources.record(ROOT, loaded, [name])

@@ -49,14 +49,21 @@ class Augmentations:
             augmentation.piece.reset()
 
     def before(self, hr: Tensor, seed: Seed) -> Tensor:
-        """Augment HR frames (T, 3, H, W) uint8 that are still to be degraded."""
+        """Apply the augmentations with `when: before` to HR frames (T, 3, H, W) uint8.
+
+        The frames are degraded afterwards. `seed` determines all random draws for this sample.
+        """
         for place, augmentation in enumerate(self._all):
             if augmentation.entry.when == "before":
                 hr = _like(hr, augmentation.transform(as_float(hr), [*seed, place]))
         return hr
 
     def after(self, sample: Batch, seed: Seed) -> Batch:
-        """Augment a sample of clips (T, C, H, W), in the compact types of `prefetch.send`."""
+        """Apply all augmentations without `when: before` to a sample that has its LR frames.
+
+        The sample has clips (T, C, H, W) by name, such as `lr` and `hr`. Frames may be uint8, and
+        then stay so. `seed` determines all random draws for this sample.
+        """
         for place, augmentation in enumerate(self._all):
             if augmentation.entry.when != "before":
                 sample = augmentation.apply(sample, [*seed, place])
@@ -64,14 +71,18 @@ class Augmentations:
 
 
 class OwnAugmentation:
-    """One entry of a recipe's `augment`."""
+    """Runs one augmentation of the user's, which is an entry of a recipe's `augment`."""
 
     def __init__(self, entry: Augmentation) -> None:
         self.entry = entry
         self.piece = Piece(entry, "the augmentation", training=True)
 
     def apply(self, sample: Batch, seed: Seed) -> Batch:
-        """Return the augmented sample, with the same keys, shapes and types."""
+        """Return the augmented sample, with the same keys and shapes.
+
+        The sample has clips (T, C, H, W) by name. Frames of uint8 stay uint8; priors that are
+        changed become float32. The same `seed` gives the same result.
+        """
         priors = {name: sample[name] for name in sample if name not in _LR_FRAMES + _HR_FRAMES}
         if priors and self.entry.changes is None:
             raise OwnCodeError(
@@ -89,9 +100,12 @@ class OwnAugmentation:
         return sample | changed
 
     def transform(self, clip: Tensor, seed: Seed, time_step: int = 1) -> Tensor:
-        """Run code that takes a `frame` or a `clip` on frames (T, 3, H, W) in [0, 1].
+        """Apply an augmentation with `takes: frame` or `takes: clip` to one clip.
 
-        `time_step` is the number of HR frames from one of these frames to the next.
+        The clip and the result are (T, 3, H, W) in [0, 1]. All frames get the same random draws,
+        unless the entry has `per_frame`. Then each frame is seeded by its position among the HR
+        frames, so that an LR frame gets the draws of its HR frame. `time_step` is the number of HR
+        frames from one frame of `clip` to the next.
         """
         if self.entry.takes == "clip":
             self.piece.reset(seed)
@@ -103,10 +117,12 @@ class OwnAugmentation:
         return torch.cat(frames)
 
     def _apply_to_pair(self, sample: Batch, priors: Batch, seed: Seed) -> Batch:
+        """Run code with `takes: pair` on a sample; return the changed clips by name."""
         clips = {name: as_float(value) for name, value in sample.items()}
         keywords = {name: clips[name] for name in priors}
         changed = self._call_with_pair({"lr": clips["lr"], "hr": clips["hr"]}, keywords, seed)
-        # Further frames take the place of their like in another call, with the same draws.
+        # The code takes only one LR and one HR clip. So it is called again with the same seed, with
+        # `between` in place of LR, or `sharpened` in place of HR.
         for name, place in ("between", "lr"), ("sharpened", "hr"):
             if name in clips:
                 pair = {"lr": clips["lr"], "hr": clips["hr"], place: clips[name]}
@@ -176,6 +192,10 @@ class OwnAugmentation:
         return moved
 
     def _checked_frames(self, result: object, given: Tensor) -> Tensor:
+        """Return the user's `result` as float32, after checking its range and its shape.
+
+        It must have the shape of `given`, the frames that the user's code received.
+        """
         frames = self.piece.tensor(result, given.shape)
         low, high = (value.item() for value in torch.aminmax(frames))
         if low < -_OVERSHOOT or high > 1 + _OVERSHOOT:

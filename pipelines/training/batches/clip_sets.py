@@ -90,7 +90,10 @@ def _shots_of(clips: list[Clip], shots: Mapping[str, list[T]]) -> list[T]:
 
 
 def _shots(clip: Clip, cuts: Sequence[int], frames: int) -> list[tuple[Clip, range]]:
-    """Divide an HR or LR clip at cuts between HR frames; keep the shots of at least `frames`."""
+    """Divide an HR or LR clip at its scene cuts; return the shots of at least `frames` frames.
+
+    `cuts` are indices of HR frames. Each shot is the clip with a range of its own frame indices.
+    """
     first, factor = fit.spanned(clip).start, fit.time_factor(clip)
     starts = (min(clip.frames, max(0, -((first - cut) // factor))) for cut in cuts)
     bounds = pairwise((0, *starts, clip.frames))
@@ -103,6 +106,10 @@ def evenly_spaced(items: Sequence[T], count: int) -> list[T]:
 
 
 def _fault(clip: Clip, side: int, frames: int, setting: str) -> str | None:
+    """Return why a crop of `side` pixels and `frames` frames does not fit a clip, or None.
+
+    `setting` names the origin of `side` in that phrase.
+    """
     if clip.frames < frames:
         return f"has {clip.frames} frames, fewer than `clip_length` {frames}"
     if min(clip.attributes.height, clip.attributes.width) < side:

@@ -98,7 +98,8 @@ class Window:
     def on_grid(self, stride: int) -> Window:
         """Return the crop moved up and left to the nearest multiples of `stride` pixels.
 
-        A prior with that stride can then be cropped to exactly the same pixels.
+        A prior with that stride has one value per `stride` x `stride` pixels. It can then be
+        cropped at exactly the same place as the frames.
         """
         return replace(self, top=self.top // stride * stride, left=self.left // stride * stride)
 
@@ -157,6 +158,7 @@ class _WindowSampler:
                 )
 
     def draw(self, rng: np.random.Generator, side: int) -> Window:
+        """Draw a random crop of `side` x `side` pixels that lies within one shot."""
         interval = self._intervals[0]
         if len(self._intervals) > 1:
             interval = int(rng.choice(self._intervals))
@@ -243,7 +245,10 @@ class PairCrops:
         return send(self.compact(step, index), CPU)
 
     def compact(self, step: int, index: int) -> Batch:
-        """Return `sample` in compact types for `prefetch.send`: uint8 frames and bool masks."""
+        """Return the same crop as `sample`, but with uint8 frames and bool masks.
+
+        These are smaller to copy to a GPU. `prefetch.send` converts them to float32 there.
+        """
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._crop).on_grid(self.stride)
         orientation = Orientation.draw(rng, self._flips)
@@ -395,10 +400,12 @@ def _reversed_prior(kind: Kind, planes: np.ndarray) -> np.ndarray:
 
 
 def _check_direction(name: str, kind: Kind, reverse: bool, intervals: Sequence[int]) -> None:
-    """Check that a prior stays true if frames are reversed or skipped.
+    """Check that the prior `name` stays valid under the recipe's `reverse` and `intervals`.
+
+    For example, the flow to the next frame is wrong if that frame is skipped.
 
     Raises:
-        VSRError: it does not.
+        VSRError: it does not stay valid.
     """
     if reverse and len(kind.to_next) != len(kind.to_previous):
         raise VSRError(

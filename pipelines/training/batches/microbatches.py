@@ -59,10 +59,11 @@ def is_out_of_memory(error: BaseException) -> bool:
 
 
 def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
-    """Return a rank's micro-batches, as ranges of indices into the global batch.
+    """Return the micro-batches of one rank, as ranges of indices into the global batch.
 
-    Each has at most `most` samples; with None, the rank's share is one micro-batch. The shares of
-    the `world` ranks differ by at most one sample.
+    The `batch` samples of a step are divided among `world` ranks, whose shares differ by at most
+    one sample. The share of `rank` is cut into micro-batches of at most `most` samples; with None,
+    it is not cut. For example, `divide(8, 1, 2, 3)` is `[range(4, 7), range(7, 8)]`.
 
     Raises:
         VSRError: there are more ranks than samples.

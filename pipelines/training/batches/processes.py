@@ -1,7 +1,7 @@
 """Runs a user's augmentations and degradation steps in other processes than the training's.
 
 Threads would not do. They share the global random generators, so samples would depend on their
-timing. They also share Python's lock, for which the thread that launches a GPU's kernels would wait.
+timing. They also share the GIL, for which the thread that launches a GPU's kernels would wait.
 
 The processes are forked, like those of PyTorch's `DataLoader`, so they start with the user's code
 imported. They only compute. The training's process reads the clips, since only it can fetch them
@@ -40,9 +40,12 @@ def is_debugging() -> bool:
 
 
 class SampleProcesses:
-    """Processes that turn crops into samples, one for each of the training's cores.
+    """Processes that turn crops into samples, one process for each of the training's cores.
 
     They start with the first job, or when a `with` block begins. They stop when it ends.
+
+    Args:
+        finish: the function that they run. It augments or degrades one crop, see `Finish`.
     """
 
     def __init__(self, finish: Finish) -> None:
@@ -62,10 +65,12 @@ class SampleProcesses:
             self._pool = None
 
     def map(self, jobs: Iterable[Job]) -> list[tuple[Batch, Any]]:
-        """Run the jobs and return their results in order. Any thread may call this.
+        """Call `finish` for each job in the processes, and return the results in order.
+
+        A job is the tuple of arguments for one call, the crop first. Any thread may call this.
 
         Raises:
-            VSRError: as the function, or a process has died.
+            VSRError: `finish` raised it, or a process has died.
         """
         if is_debugging():
             return [self._finish(*job) for job in jobs]
@@ -94,6 +99,7 @@ _finish_here: Finish
 
 
 def _begin(finish: Finish) -> None:
+    """Set up a newly forked process to run `finish`, and to end with the training's process."""
     global _finish_here
     _finish_here = finish
     torch.set_num_threads(1)  # OpenMP's threads do not survive a fork

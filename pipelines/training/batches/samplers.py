@@ -91,8 +91,8 @@ class Stored:
 
     Args:
         training: the recipe.
-        hr, lr, priors, cuts: as `PairCrops`. The splits `train` and either `validation` or `test` must
-            have clips.
+        hr, lr, priors, cuts: as `PairCrops`. The split `train` must have clips. Validation uses the
+            held-out clips if there are any, else those of `validation.clips`.
 
     Raises:
         VSRError: the stores do not belong together, or do not fit the recipe.
@@ -190,7 +190,7 @@ class Degraded:
 
     Args:
         training: the recipe, with a `degradation`.
-        hr: store with clips in the splits `train` and either `validation` or `test`.
+        hr: store with clips in the split `train`. Validation clips are chosen as in `Stored`.
         cuts: the scene cuts that no crop may span.
 
     Raises:
@@ -225,6 +225,7 @@ class Degraded:
             cuts=cuts,
             largest=(side, f"`crop` {training.crop} at scale {high:g}"),
         )
+        # Degrade one black clip now, to see whether the steps give LR crops of the right size.
         black = torch.zeros(frames, 3, side, side, dtype=torch.uint8)
         trial, _ = self._pair(np.random.default_rng(0), black, side / training.crop, 25)
         if trial["lr"].shape[-1] != training.crop:
@@ -246,7 +247,7 @@ class Degraded:
         self.processes = SampleProcesses(self._degrade) if has_own_code else None
 
     def side(self, step: int) -> int:
-        """Return the side of the HR crops at a step, in pixels."""
+        """Return the side of the HR crops at a step, in pixels: `crop` times that step's scale."""
         if self._range is None:
             assert self.scale is not None
             return self._hr_side(self.scale)
@@ -269,10 +270,11 @@ class Degraded:
     def _compacts(
         self, step: int, indices: Iterable[int], device: torch.device
     ) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
-        """Crop and degrade samples, like `sample`, but keep the compact dtypes of `_pair`.
+        """Crop and degrade the samples `indices` of a step; return each with its drawn parameters.
 
-        A user's code runs in processes. Our own steps run in threads, unless the training needs the
-        CPU for itself.
+        The samples stay on the CPU, with uint8 frames. If the recipe has a user's code, they are
+        made in other processes. Otherwise they are made in a pool of threads if the training's
+        `device` is a GPU, and in the calling thread if the training needs the CPU for itself.
         """
         if self.processes is not None:
             return self.processes.map(self._crop(step, index) for index in indices)
@@ -472,7 +474,11 @@ def source(
     priors: Mapping[str, Store],
     cuts: Cuts | None = None,
 ) -> Source:
-    """Create the source of training clips for a recipe: `Stored`, `Degraded` or `MetaTasks`.
+    """Create the source of training clips for a recipe.
+
+    A recipe without a `degradation` gets `Stored`, which crops the store `lr` and the `priors`. One
+    with a `degradation` gets `Degraded`, or `MetaTasks` if it also has `meta`; `lr` must then be
+    None and `priors` empty. `cuts` are the scene cuts that no crop may span.
 
     Raises:
         VSRError: as `Stored` and `Degraded`, or the stores do not fit the recipe.

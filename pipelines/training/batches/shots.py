@@ -17,7 +17,11 @@ from pipelines.training.batches.clip_sets import Cuts
 def cuts_to_avoid(
     loaded: Params, corpus: str, training: Training, stores: Path
 ) -> tuple[Cuts, list[Note]]:
-    """Return the cuts that a training's samples must not span, and a note if there are any cuts.
+    """Find the scene cuts in a corpus's training clips; return those to avoid, and notes on them.
+
+    The cuts are returned only if the recipe has `within_shots: true`. If that key is not set, there
+    is only a warning that samples span cuts. Nothing is searched with `within_shots: false`, with
+    samples of one frame, or if the corpus is not the user's own footage.
 
     Args:
         stores: the folder with the HR store of each corpus.

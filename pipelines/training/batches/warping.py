@@ -27,10 +27,11 @@ def coordinates(frames: int, height: int, width: int) -> Tensor:
 
 
 def move(planes: Tensor, moved: Tensor) -> Tensor:
-    """Move planes (T, C, h, w) as a transform has moved the coordinates `moved` (T, 3, H, W).
+    """Apply to `planes` (T, C, h, w) the geometric transform that produced `moved`.
 
-    Returns float32 planes, which are 0 where the transform has filled in black. Masks of the type
-    bool are not interpolated.
+    `moved` (T, 3, H, W) is the result of applying that transform to `coordinates`. The returned
+    planes are float32, and 0 where the transform has filled in black. Masks of the type bool are
+    not interpolated.
     """
     pooled = F.adaptive_avg_pool2d(moved, (planes.shape[-2], planes.shape[-1]))
     covered = pooled[:, 2:]

@@ -168,7 +168,10 @@ def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
 
 
 class Shapes:
-    """A `samplers.Source` of empty tensors, in the largest shapes that a recipe draws."""
+    """A `samplers.Source` of uninitialised tensors, in the largest shapes that a recipe draws.
+
+    It lets a training step run without any clips, to estimate its memory or to try a user's code.
+    """
 
     def __init__(self, network: Network, training: Training) -> None:
         self.views: list[View] = []
@@ -177,8 +180,8 @@ class Shapes:
         crop = training.crop
         frames = training.clip_length * (1 + training.mirror)
         if training.scales:
-            # Heads compute less if the LR and HR sides have a common divisor. Few drawn scales give
-            # one, so subtract a pixel.
+            # An any-scale head computes less if the LR and HR sides have a common divisor. Few
+            # drawn scales give one, so subtract a pixel to get the usual, costlier case.
             self.scale, side = None, round(crop * training.scales.high) - 1
         else:
             self.scale = (

@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 _WARM_UP, _TIMED = 1, 3
 _OVERHEAD = 1.2
-"""A step of a real training over a timed one: it also reads its crops, and waits for the slowest worker."""
+"""How many times as long a step of a real training takes as a step that is timed here.
+
+A real step also reads its crops, and waits for the slowest worker.
+"""
 
 
 def steps_in(
@@ -30,8 +33,9 @@ def steps_in(
     The network is trained on noise, so pass a copy.
 
     Args:
-        workers: the processes that share a batch.
-        threads: the cores of each.
+        training: the recipe, which sets the size of a batch and of its crops.
+        workers: the number of processes that will share a batch.
+        threads: the number of cores of each of them.
 
     Raises:
         VSRError: not even one sample fits into the GPU.
@@ -49,7 +53,7 @@ def steps_in(
                 raise
             if samples == 1:
                 raise TooLarge(1) from error
-        samples = -(-samples // 2)  # as the training will
+        samples = -(-samples // 2)  # the training also halves a micro-batch that does not fit
 
 
 def _step_seconds(

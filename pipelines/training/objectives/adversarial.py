@@ -70,7 +70,10 @@ class Adversary:
 
 
 class OwnDiscriminatorNetwork(Network):
-    """A user's discriminator, marked as foreign code so that the loop assumes nothing about it.
+    """Wraps a user's discriminator as a `Network`. It maps frames (N, 3, H, W) to logits.
+
+    It is marked as foreign code, so the training does not change its memory layout or wrap it in
+    `DistributedDataParallel`. `seed` determines its initial weights.
 
     Raises:
         OwnCodeError: the code fails, is no module, or returns no logits.

@@ -64,7 +64,11 @@ class Term:
         return self.weight * self.loss(output, reduced(target, output))
 
     def _check_shape(self, output: Tensor, target: Tensor) -> None:
-        """Refuse an output that PyTorch would broadcast. Only a further output may be smaller."""
+        """Raise `VSRError` unless an output fits its target, as PyTorch might broadcast it.
+
+        The restored frames must have exactly the target's shape. Any other output may have a
+        smaller height and width, because the target is downscaled to it.
+        """
         if self.of == RESTORED:
             fits = output.shape == target.shape
             remedy = "return frames of that shape"
@@ -165,7 +169,9 @@ def _name(loss: params.Loss) -> str:
 
 
 def backbones(chosen: Iterable[params.Loss]) -> dict[str, str]:
-    """Return the sha256 of each pretrained network in the perceptual losses, by weights name.
+    """Return the SHA-256 of the pretrained weights that the perceptual losses in `chosen` use.
+
+    The keys are the names of the weights, such as `vgg19`. Missing weights are downloaded.
 
     Raises:
         VSRError: a file is missing and cannot be downloaded.

@@ -14,9 +14,10 @@ _SUM = "sum"
 
 
 class OwnLossFunction:
-    """A user's loss, with the call of our own: `loss(restored, truth)` gives a float32 scalar.
+    """Wraps a user's loss so that it is called like a built-in one, as `loss(restored, truth)`.
 
-    It takes clips (N, T, C, H, W) or frames (N, C, H, W), and runs on their device in float32.
+    It takes clips (N, T, C, H, W) or frames (N, C, H, W), and returns a float32 scalar. The user's
+    code runs on their device, without autocast.
 
     Raises:
         OwnCodeError: the code fails, or returns something other than a loss.
@@ -52,7 +53,11 @@ class OwnLossFunction:
         return frames.flatten(0, 1) if frames.dim() == 5 else frames
 
     def _chosen(self, result: object) -> list[object]:
-        """Return the parts of a result that add up to the loss, as the key `output` chooses them."""
+        """Return the parts of the user's result that add up to the loss.
+
+        If the result is a dict, list or tuple, the entry's `output` is the key or index of the
+        loss, or `sum` for all tensors in it. Without `output`, it must hold exactly one tensor.
+        """
         if isinstance(result, Mapping):
             parts = dict(result)
         elif isinstance(result, list | tuple):

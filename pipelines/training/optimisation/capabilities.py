@@ -26,7 +26,7 @@ _STEPS = 8
 
 
 class Capabilities:
-    """Trials of one optimiser.
+    """Finds out what a user's optimiser supports, by trying it on a few small parameters.
 
     Args:
         piece: the optimiser's code.
@@ -40,7 +40,10 @@ class Capabilities:
         self._groups = groups
 
     def switches_weights(self) -> bool:
-        """Whether it has `train` and `eval`, as schedule-free optimisers do."""
+        """Whether the optimiser evaluates other weights than it trains, as schedule-free ones do.
+
+        Such an optimiser has the methods `train` and `eval`, which switch between the two.
+        """
         optimiser = self._create(self._parameters())
         return all(callable(getattr(optimiser, name, None)) for name in ("train", "eval"))
 
@@ -118,12 +121,14 @@ class Capabilities:
         return groups
 
     def _trained(self, groups: list[list[nn.Parameter]]) -> Tensor:
+        """Train the parameters with a new optimiser; return their values as one vector."""
         self._train(groups, [self._create(groups)], range(_STEPS))
         return _joined(groups)
 
     def _train(
         self, groups: list[list[nn.Parameter]], optimisers: Sequence[Any], steps: Iterable[int]
     ) -> None:
+        """Take these `steps` with all the optimisers, on a made-up loss that changes each step."""
         for step in steps:
             for parameter in chain.from_iterable(groups):
                 parameter.grad = None
@@ -134,7 +139,9 @@ class Capabilities:
 
 
 def take_step(piece: Piece, step: Callable[[], object], seed: int | Sequence[int]) -> None:
-    """Call an optimiser's `step`, with the global generators seeded.
+    """Call an optimiser's `step`, with the global random generators set to `seed`.
+
+    `piece` is the user's code of the optimiser, which errors name.
 
     Raises:
         OwnCodeError: it fails, or needs a closure.

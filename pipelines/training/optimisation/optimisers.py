@@ -91,7 +91,11 @@ class Optimisation:
 
     @contextmanager
     def evaluation_weights(self) -> Iterator[None]:
-        """Within the block, the network has the weights that should be validated and saved."""
+        """Within the block, the network has the weights that should be validated and saved.
+
+        For a built-in optimiser these are the trained weights, so nothing happens here. A user's
+        schedule-free optimiser evaluates other weights than it trains.
+        """
         yield
 
     def state(self) -> dict[str, Any] | None:
@@ -104,7 +108,7 @@ class Optimisation:
         return self.optimiser.state_dict()
 
     def restore(self, state: Mapping[str, Any]) -> None:
-        """Load what `state` returned, with any number of ranks."""
+        """Load a state that `state` returned. It may have been saved by another number of ranks."""
         moments = in_layout_of(self._parameters, state["state"])
         self.optimiser.load_state_dict({**state, "state": moments})
         if self._sharded:
@@ -118,7 +122,8 @@ class Optimisation:
     def _factor_of(self, parameters: list[Tensor]) -> float:
         """Return the factor on the learning rate for one of the optimiser's groups.
 
-        A user's function may have divided our groups further, e.g. to spare biases the weight decay.
+        A user's function may have divided our groups further, e.g. to exempt biases from weight
+        decay.
         """
         for group in self._groups:
             if parameters and any(each is parameters[0] for each in group.parameters):

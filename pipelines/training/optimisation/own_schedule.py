@@ -60,7 +60,10 @@ class Scheduler:
         self._rates = self._with_basicsr_warmup(_read_rates(optimiser))
 
     def set_rates(self, step: int) -> float:
-        """Give every group its learning rate for a step; return that of the main group.
+        """Give every group its learning rate for a step, and return the rate to log.
+
+        That is the rate of the group whose factor is closest to 1. The scheduler is advanced to
+        `step` first, so steps may be skipped, but must not go backwards.
 
         Raises:
             OwnCodeError: the scheduler fails, or gives a rate that is negative or not finite.
@@ -114,6 +117,7 @@ class Scheduler:
         return scheduler
 
     def _advance(self, scheduler: Any, step: int) -> None:
+        """Call the scheduler's `step` once, with the step's number if it takes one."""
         arguments = [step] if self._takes_step_number else []
         if step > 1:
             scheduler.step(*arguments)

@@ -25,7 +25,10 @@ _SIMPLE = (type(None), bool, int, float, complex, str, torch.dtype, torch.device
 
 
 class NotPlain(TypeError):
-    """A state holds an object that a checkpoint cannot. The argument is the name of its class."""
+    """An optimiser's state holds an object that cannot be saved in a checkpoint.
+
+    The exception's argument is the name of that object's class.
+    """
 
 
 def plain(value: Any) -> Any:
@@ -74,12 +77,16 @@ def attributes(optimiser: Any) -> dict[str, Any]:
 
 
 def save(optimiser: Any) -> dict[str, Any]:
-    """Return the state of an optimiser as plain data. Raises like `plain`."""
+    """Return an optimiser's state dict as plain data, with its `attributes` under `ATTRIBUTES`.
+
+    Raises:
+        NotPlain: the state holds an object that a checkpoint cannot hold.
+    """
     return plain(optimiser.state_dict()) | {ATTRIBUTES: attributes(optimiser)}
 
 
 def load(optimiser: Any, saved: Mapping[str, Any]) -> None:
-    """Load what `save` returned."""
+    """Load a state that `save` returned into an optimiser, including its numeric attributes."""
     state = revived(dict(saved))
     vars(optimiser).update(state.pop(ATTRIBUTES))
     parameters = list(chain.from_iterable(group["params"] for group in optimiser.param_groups))

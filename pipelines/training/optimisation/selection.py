@@ -138,8 +138,13 @@ def describe(
 ) -> list[str]:
     """Return model-card notes on a collapse, an early stop and the step that was kept.
 
-    The list is empty for an ordinary training that keeps its last weights. `split` names the clips
-    that the PSNRs were measured on.
+    A collapse means that the last PSNR is more than `COLLAPSE` dB below the highest. The list is
+    empty for an ordinary training that keeps its last weights.
+
+    Args:
+        iterations: the number of steps that the recipe planned.
+        keep_best: whether the recipe has `keep: best`.
+        split: names the clips that the PSNRs were measured on.
     """
     notes = []
     if outcome["highest_psnr"] - outcome["last_psnr"] > COLLAPSE:

@@ -61,7 +61,11 @@ def _on_cpu(value: Any) -> Any:
 def own_shard(
     optimiser: Any, parameters: Sequence[Tensor], whole: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Cut a whole state dict down to that of this rank's inner optimiser, `optimiser.optim`."""
+    """Return this rank's part of `whole`, a state dict of all parameters from `gather_state`.
+
+    The result can be loaded into `optimiser.optim`, the inner optimiser that updates this rank's
+    parameters. `parameters` are all parameters, in the order in which `whole` numbers them.
+    """
     index_of = {id(parameter): index for index, parameter in enumerate(parameters)}
     state = {}
     groups = []
@@ -77,7 +81,11 @@ def own_shard(
 
 
 def adopt_settings(optimiser: Any) -> None:
-    """Copy the settings of the inner optimiser's groups to the outer one, which schedulers see."""
+    """Copy settings such as the learning rate from a sharded optimiser's inner optimiser to it.
+
+    The inner one, `optimiser.optim`, is the user's, and has the settings. A scheduler sees only the
+    outer one.
+    """
     optimiser.defaults.update(optimiser.optim.defaults)
     for outer, inner in zip(optimiser.param_groups, optimiser.optim.param_groups, strict=True):
         outer.update({key: value for key, value in inner.items() if key != "params"})

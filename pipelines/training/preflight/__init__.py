@@ -65,7 +65,11 @@ def check(loaded: Params, name: str) -> None:
 
 
 def _with_layers(loaded: Params, name: str) -> Network:
-    """Create an experiment's network; `image` gets the layers of the checkpoint that it starts from."""
+    """Create the network of the experiment `name` with all its layers, to rehearse it.
+
+    A network such as `image` has no layers until it gets a checkpoint. In that case the result is
+    the network of the experiment's initial checkpoint.
+    """
     experiment = loaded.experiments[name]
     profile = loaded.methods[experiment.method][experiment.profile]
     network = networks.create(experiment.method, **profile.arguments)
@@ -93,7 +97,8 @@ def _check_splits(loaded: Params, corpus: str) -> None:
 def check_discriminator(network: Network, training: Training) -> None:
     """Check that the recipe's discriminator is the one that the network declares.
 
-    The stage depends on the discriminator's code only if the network's file imports it.
+    An edit of the discriminator's code makes the training stale only if the network's file imports
+    that code. Declaring it ensures the import. A user's own discriminator is not checked.
 
     Raises:
         VSRError: the network declares another discriminator, or none.

@@ -71,7 +71,11 @@ def rehearse(network: Network, training: Training) -> list[Note]:
 
 
 def any_recipe(network: Network, clip: Shape) -> Training:
-    """Return a recipe with which to rehearse a network that has none, on a part of a clip."""
+    """Return a recipe of one step, with which `rehearse` can try a network that has no recipe.
+
+    Its samples are small crops, chosen by the network's needs and by `clip`, the shape of an LR
+    clip.
+    """
     frames, *sides = clip
     return Training(
         iterations=1,
@@ -95,10 +99,14 @@ def any_recipe(network: Network, clip: Shape) -> Training:
 
 
 def check_shapes(network: Network, training: Training, shapes: Iterable[Shape]) -> None:
-    """Check that a network restores clips of these shapes, unless it seems to take any.
+    """Check that a network can restore LR clips of these `shapes`, by running it on random frames.
+
+    It is first tried on one clip with odd sides. If that works, it is assumed to take any shape,
+    and `shapes` is not read. Clips are shortened to one frame more than the recipe's `clip_length`.
+    A failure for lack of a GPU or of its memory is ignored.
 
     Raises:
-        VSRError: it fails on one, as in `rehearse`.
+        VSRError: the network fails on one of the shapes, as in `rehearse`.
     """
     if _fault_at_other_shapes(network, training):
         longest = training.clip_length + 1
@@ -213,7 +221,10 @@ def _trace_backward() -> Iterator[None]:
 def _explain_errors(
     network: Network, when: str, remedy: str | None = "correct that"
 ) -> Iterator[None]:
-    """Turn an exception into a `VSRError`. Without a `remedy`, the exception decides it."""
+    """Turn any exception in the block into a `VSRError`: "<network> fails <when>: …; <remedy>."
+
+    If `remedy` is None, the advice is chosen to suit the exception.
+    """
     try:
         yield
     except Exception as error:  # foreign code raises anything

@@ -28,13 +28,19 @@ from pipelines.training.optimisation.optimisers import Group, Optimisation
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 
 _AUGMENTED_SAMPLES = 8
-"""Enough to see an augmentation act that does so with probability 1/2."""
+"""The number of trials, enough to see the effect of an augmentation that acts half of the time."""
 _SAME, _DIFFERENT = 0.02, 0.05
-"""Mean absolute differences of images in [0, 1]."""
+"""Limits on the mean absolute difference of two images in [0, 1].
+
+Below the first, the images count as the same. Above the second, they count as different.
+"""
 
 
 def try_optimiser(entry: OwnOptimiser, owner: Profile | Start) -> None:
-    """Train a few numbers with an optimiser, and save and resume it.
+    """Try a user's optimiser on a few small parameters, including saving and resuming it.
+
+    It warns if a resumed training would differ from an uninterrupted one. `owner` is the profile or
+    start whose recipe contains `entry`.
 
     Raises:
         OwnCodeError: it fails, needs a closure, or has a state that a checkpoint cannot hold.
@@ -50,7 +56,10 @@ def try_optimiser(entry: OwnOptimiser, owner: Profile | Start) -> None:
 
 
 def try_schedule(entry: OwnSchedule, owner: Profile | Start) -> None:
-    """Take a schedule through all steps of its training, since many fail only after their end.
+    """Take a user's scheduler through all steps of its training, without training anything.
+
+    Many schedulers fail only when they are stepped beyond the length that their options state.
+    `owner` is the profile or start whose recipe contains `entry`.
 
     Raises:
         OwnCodeError: it fails, or needs a metric.
@@ -88,7 +97,11 @@ def try_on_samples(network: Network, training: Training, device: str = "cpu") ->
 
 
 def _settings_around(entry: OwnCode, owner: Profile | Start) -> tuple[Learning, list[Group]]:
-    """Return the settings that contain an entry, and stand-ins for their groups of parameters."""
+    """Return the learning settings that contain `entry`, and dummy groups of parameters for them.
+
+    `entry` is an optimiser or a schedule. The settings are those of the recipe's network or of its
+    discriminator, whichever uses it.
+    """
     recipe: Schedule | None = owner.training
     assert recipe is not None
     learning: Learning = recipe

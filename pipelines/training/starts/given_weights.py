@@ -24,11 +24,12 @@ PLAIN_KEY = "params"
 
 
 def load(entry: GivenWeights, path: Path, method: str, options: Mapping[str, object]) -> Network:
-    """Create the network `method` with the weights in a checkpoint file, in evaluation mode.
+    """Create the network `method` with the weights in the checkpoint `path`, in evaluation mode.
 
-    Without `key` and `strict`, this is `networks.load_as`. With either, tensors are matched by
-    name, as BasicSR does. Layers that the file lacks then keep the constructor's weights, which are
-    drawn with a fixed seed.
+    `entry` is the start or baseline in params.yaml, and `options` are the network's arguments. If
+    the entry sets neither `key` nor `strict`, this is `networks.load_as`. With either, tensors are
+    matched by name, as BasicSR does. Layers that the file lacks then keep the constructor's
+    weights, which are drawn with a fixed seed.
 
     Raises:
         VSRError: the file cannot be read or lacks the `key`; none of its tensors fits; or some do

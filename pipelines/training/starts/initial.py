@@ -89,7 +89,11 @@ def initialise_near_base(network: Network) -> None:
 
 @contextmanager
 def recorded_draws() -> Iterator[dict[nn.Module, Tensor]]:
-    """Collect the state of the random generator at the creation of each layer in the block."""
+    """Record PyTorch's random state at the creation of each layer in the block.
+
+    It yields a dict from layer to state, which fills as layers are created. With these states,
+    `initialise_unset` can tell whether a layer still has PyTorch's default weights.
+    """
     states: dict[nn.Module, Tensor] = {}
 
     def record(layer: nn.Module, name: str, parameter: Tensor) -> None:
@@ -103,17 +107,19 @@ def recorded_draws() -> Iterator[dict[nn.Module, Tensor]]:
 def initialise_unset(
     network: Network, draws: Mapping[nn.Module, Tensor], frozen: tuple[str, ...]
 ) -> list[str]:
-    """Apply `initialise_near_base` to a foreign network, except where its weights are deliberate.
+    """Apply `initialise_near_base` to a foreign network, but keep weights that were set on purpose.
 
-    A layer's weights are deliberate if they are frozen, or not what PyTorch drew for it. Our blocks
-    draw their own, so in them only weights count that no seed changes, such as pretrained ones.
+    A layer keeps its weights if it is frozen, or if they are not the default ones that PyTorch drew
+    for it. The project's own blocks, which a user's network may contain, always replace the
+    defaults. Their layers therefore keep only nonzero weights that are the same for every seed,
+    such as pretrained ones.
 
     Args:
         draws: from `recorded_draws` around the network's creation.
         frozen: the prefixes of the parameters that the recipe freezes.
 
     Returns:
-        The names of the layers that were spared.
+        The names of the layers that kept their weights, where `near_base` would have changed them.
     """
     with torch.random.fork_rng(devices=[]):
         redrawn = networks.create(network.name, **network.options).state_dict()
@@ -179,6 +185,7 @@ def initialise_flow_network(network: SPyNet) -> None:
 
 
 def _learns(layer: nn.Conv2d | nn.Conv3d) -> bool:
+    """Whether a layer is trainable and has any nonzero weight. Others are not initialised anew."""
     return layer.weight.requires_grad and bool(layer.weight.any())
 
 

@@ -177,7 +177,10 @@ def _is_inside(parameter: str, modules: Iterable[str]) -> bool:
 
 
 def _by_module(network: nn.Module, wanted: Callable[[str], bool] | None = None) -> dict[str, State]:
-    """Return a network's state dict, or the names that are `wanted`, grouped by top-level module."""
+    """Return a network's state dict, grouped by top-level module.
+
+    If `wanted` is given, only the names for which it returns true are included.
+    """
     modules: dict[str, State] = {}
     for name, value in network.state_dict().items():
         if wanted is None or wanted(name):

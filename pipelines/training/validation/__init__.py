@@ -25,7 +25,10 @@ from pipelines.params import Schedule, Training
 from pipelines.support.psnr import luma, psnr
 
 SIDE = 256
-"""Maximum side of the centre crops that are validated, in pixels."""
+"""The default maximum side of the centre crops that are validated, in pixels.
+
+These are LR pixels if the LR clips are stored, and otherwise HR pixels.
+"""
 
 SHOWN = 2
 """Number of clips whose frames are logged."""

@@ -34,13 +34,19 @@ _SIDE = 32
 
 @dataclass(frozen=True)
 class LongClip:
-    """An excerpt to repeat: `lr` (T, 3, h, w), its priors (T, C, h, w) and its `hr` frames."""
+    """Tests whether a recurrent network gets worse on a long clip, made by repeating an excerpt.
+
+    `excerpt` has `lr` (T, 3, h, w), its priors (T, C, h, w) and its `hr` frames.
+    """
 
     excerpt: Batch
 
     @staticmethod
     def of(task: object) -> LongClip | None:
-        """Crop the last validation clip of a task; None unless it trains a recurrent network."""
+        """Return the test for a task, with an excerpt of its last validation clip.
+
+        Returns None unless the task trains a recurrent network to restore clips.
+        """
         if not isinstance(task, Restoration) or not _is_recurrent(task.network):
             return None
         view, network = task.views[-1], task.network
@@ -57,10 +63,11 @@ class LongClip:
         return LongClip(excerpt)
 
     def loss(self, network: Network) -> float:
-        """Return the PSNR on Y, in dB, that a network on the CPU loses on `FRAMES` frames.
+        """Return how many dB of PSNR on Y a network loses on a long clip, against a short one.
 
-        The excerpt is played back and forth, or in a loop if a prior cannot be reversed. Its worst
-        repetition in the long clip is compared with the worse one in a clip of only two.
+        The long clip repeats the excerpt for at least `FRAMES` frames, and the short clip has it
+        twice. Each is scored by its worst repetition. The excerpt is played back and forth, or in a
+        loop if a prior cannot be reversed. The network must be on the CPU.
         """
         cycles = math.ceil(FRAMES / (2 * len(self.excerpt["lr"])))
         return self._worst_psnr(network, 1) - self._worst_psnr(network, cycles)

@@ -142,13 +142,15 @@ class Params(Strict):
     recipes: dict[Name, Recipe]
     """The content of `recipes/degradations.yaml`: lists of steps from HR to LR."""
     degradations: Names
-    """The recipes that can be applied to the corpora."""
+    """The names of the degradations in `recipes/degradations.yaml` that experiments and tests may
+    use."""
     priors: dict[Name, Prior] = {}
     """Models that compute masks, flow, or a prior of your own."""
     masks: dict[Name, FramesPrior] = {}
-    """The frames to compute masks of. A method that needs masks is tested only on these."""
+    """Which frames get masks, and from which entry of `priors`. A method that needs masks can be
+    trained and tested only on these frames."""
     flows: dict[Name, FramesPrior] = {}
-    """The frames to compute flow of."""
+    """Which frames get optical flow, and from which entry of `priors`."""
     methods: dict[Name, dict[Name, Profile]]
     """The content of `recipes/methods.yaml`: the profiles of each network."""
     starts: dict[Name, Start] = {}
@@ -160,22 +162,26 @@ class Params(Strict):
     experiments: dict[Name, Experiment]
     """Methods that are trained here."""
     baselines: dict[Name, Baseline]
-    """Methods without a training: in closed form, or with pretrained weights."""
+    """Methods that are tested without being trained here, such as bicubic interpolation or a
+    network with pretrained weights."""
     externals: dict[Name, External] = {}
-    """Other tools, by their results or their command."""
+    """Other tools to compare with. Each gives a folder of its results, or a command to run."""
     metrics: dict[Name, OwnMetric] = {}
     """Your own metrics, which `tests` and `suites` name like the others."""
     tests: Tests
-    """What methods can be tested on, and how."""
+    """The corpora and degradations to test on, and how each corpus is restored and scored."""
     cells: Literal["all", "named"] | None = None
-    """With `named`, a method that suites or claims name is tested only on their pairs, and LR clips
-    and priors that nothing reads are not made."""
+    """Which method is tested on which pair. By default, `all` methods are tested on all test pairs.
+    With `named`, a method that a suite or claim lists is tested only on the pairs of those suites
+    and claims. LR clips and priors that nothing reads are then not made."""
     suites: dict[Name, Suite] = {}
     """The tables of the report."""
     claims: dict[Name, Claim] = {}
-    """Experiments with and without a part, for the report to judge."""
+    """Ablations. Each compares experiments with and without some part, and the report gives it a
+    verdict."""
     margins: dict[str, Margin] = {}
-    """By metric, the loss up to which a faster method is recommended; 0.2 for `psnr` by default."""
+    """For each metric, how much worse than the best method a faster one may score and still be
+    recommended. By default only `psnr` has a margin, of 0.2 dB."""
 
     @field_validator("methods", mode="before")
     @classmethod
@@ -222,8 +228,14 @@ class Params(Strict):
     def stage(self, group: str, method: str, *keys: str) -> str:
         """Return the name of the DVC stage that restores, scores or measures a method.
 
-        It is `<group>@<method>-<key>-…`, with `_baseline` or `_external` after the group for such
-        methods.
+        For example, `stage("score", "tiny", "vid4", "bi_x4")` is `score@tiny-vid4-bi_x4`. For a
+        baseline it begins with `score_baseline@`, and for an external method with
+        `score_external@`.
+
+        Args:
+            group: `restore`, `score` or `measure`.
+            method: the name of an experiment, a baseline or an external method.
+            keys: the corpus, followed by the degradation unless the group is `measure`.
         """
         if method in self.baselines:
             group += "_baseline"

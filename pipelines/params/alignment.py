@@ -23,16 +23,20 @@ class Aligned(Strict):
     """How clips from another tool, or supplied with a corpus, align with the ground truth."""
 
     frames: Literal["first", "middle"] | None = optional()
-    """Allows another length: the clips begin with the ground truth, or lie in its middle."""
+    """Accept clips with another number of frames than the ground truth. With `first`, both begin
+    with the same frame. With `middle`, the shorter one lies in the middle of the longer."""
     size: Literal["centre", "top_left", "resized"] | None = optional()
-    """Allows another size: the clips share this point with the ground truth, or are resized."""
+    """Accept frames of another size than expected. With `centre` or `top_left`, they are aligned
+    with the ground truth at that point. With `resized`, another tool's frames are resized to it."""
     offset: Offset | None = optional()
-    """Counted from where `frames` and `size` put the clips."""
+    """A shift of all clips in time or space. It is added to the alignment that `frames` and `size`
+    give."""
     offsets: dict[str, Offset] | None = optional()
-    """Overrides `offset` for single clips."""
+    """Shifts of single clips, by the clip's name. Each replaces `offset` for its clip."""
     matrix: Literal["bt601", "bt709", "bt2020"] | None = optional()
-    """For videos without such a tag, as is `range`."""
+    """The colour matrix of videos whose files do not state one."""
     range: Literal["limited", "full"] | None = optional()
+    """The range of pixel values of videos whose files do not state one."""
 
     def offset_of(self, clip: str) -> tuple[int, int, int]:
         """Return the configured offset of a clip as (frames, pixels down, pixels right)."""

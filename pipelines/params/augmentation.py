@@ -26,21 +26,22 @@ Parts = Annotated[
 class Augmentation(OwnCode):
     """A function or class of your own that changes each training sample.
 
-    It gets RGB tensors in [0, 1] on the CPU, and returns tensors of the same shapes. Frames are then
-    clamped to [0, 1] and rounded to 8 bits.
+    It gets RGB tensors in [0, 1] on the CPU, and returns tensors of the same shapes. Frames are
+    then clamped to [0, 1] and rounded to 8 bits.
     """
 
     takes: Literal["pair", "frame", "clip"] | None = optional()
-    """A `pair`, the default, is called as `code(lr, hr)` with two clips (T, 3, H, W), and returns
-    both. A `frame` (1, 3, H, W) or a `clip` (1, T, 3, H, W) is passed alone, as to the transforms
-    of kornia and torchvision. LR and HR then get the same random draws."""
+    """How your code is called. With `pair`, the default, it is called as `code(lr, hr)` with two
+    clips (T, 3, H, W), and returns both. With `frame` or `clip`, it gets a single tensor,
+    (1, 3, H, W) or (1, T, 3, H, W), like the transforms of kornia and torchvision. It is then
+    called for LR and HR separately, with the same random draws."""
     when: Literal["before", "after"] | None = optional()
     """`before` changes the HR frames before the recipe's `degradation` makes LR frames of them. The
     default is `after`."""
     changes: Parts | None = optional()
-    """The parts of a sample that it changes; by default `lr` and `hr`. It is required if the network
-    has priors. List `priors` if it moves pixels: a `pair` then also gets the priors as keywords, and
-    returns them after the two clips."""
+    """The parts of a sample that it changes; by default `lr` and `hr`. It is required if the
+    network has priors. List `priors` if it moves pixels: a `pair` then also gets the priors as
+    keywords, and returns them after the two clips."""
     per_frame: bool = False
     """Give each `frame` its own random draws, as noise needs. By default all frames share them."""
 

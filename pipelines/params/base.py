@@ -54,7 +54,11 @@ def is_path(weights: str) -> bool:
 
 
 def check_sha256(weights: str | None, sha256: str | None) -> None:
-    """Raise `ValueError` unless an entry has a `sha256` exactly if its `weights` are a file."""
+    """Check that an entry has a `sha256` if its `weights` are a path, and none otherwise.
+
+    Raises:
+        ValueError: the checksum is missing or superfluous.
+    """
     is_file = weights is not None and is_path(weights)
     if is_file and sha256 is None:
         raise ValueError(

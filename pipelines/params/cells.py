@@ -18,13 +18,13 @@ Cell = tuple[str, str, str]
 
 @dataclass
 class Selection:
-    """The stages that depend on what is tested.
+    """The stages that params.yaml needs, among those that depend on which cells are tested.
 
     Attributes:
-        cells: (method, corpus, degradation) to restore and score.
-        measured: (method, corpus) to measure.
+        cells: the (method, corpus, degradation) of each cell to restore and score.
+        measured: each (method, corpus) for which the method's time and size are measured.
         stores: the stages that make LR clips and priors, by name. The value is the only split that
-            is read, or None for all clips.
+            the stage has to make, or None if it makes all clips.
     """
 
     cells: list[Cell]
@@ -42,10 +42,11 @@ class Selection:
 
 
 def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
-    """Select the stages that params.yaml needs.
+    """Select the cells to test, the methods to measure, and the LR clips and priors to make.
 
-    `targets` names further stages. Those of LR clips and priors then cover all splits. Names that
-    params.yaml cannot give a stage are ignored.
+    `targets` are the names of stages to select even if params.yaml does not need them. A target
+    that makes LR clips or priors makes them for all splits. A name that is not such a stage of
+    these params is ignored.
     """
     suites = [*loaded.suites.values(), *map(loaded.suite_of, loaded.claims)]
     named: set[Cell] = set()
@@ -69,7 +70,10 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
 
 
 def possible_stores(loaded: Params) -> dict[str, str]:
-    """Map every stage that could make LR clips or priors to its corpus."""
+    """Map the name of every stage that could make LR clips or priors to the corpus of its clips.
+
+    This includes the stages whose output nothing reads; `select` chooses among them.
+    """
     corpora = {}
     for corpus, degradation in product(loaded.corpora, (GIVEN, IN_STEP, *loaded.degradations)):
         corpora[_lr_stage(corpus, degradation)] = corpus
@@ -101,15 +105,17 @@ def _of_cell(loaded: Params, cell: Cell) -> tuple[str, str]:
 
 
 def _lr_stage(corpus: str, degradation: str) -> str:
+    """The name of the stage that provides a corpus's LR clips under a degradation."""
     if degradation in (GIVEN, IN_STEP):
         return f"{degradation}@{corpus}"
     return f"degrade@{corpus}-{degradation}"
 
 
 def _readers(loaded: Params, cells: list[Cell]) -> Iterator[tuple[str, Pair, bool]]:
-    """Yield each method with a pair that it reads, and whether it needs all splits of it.
+    """Yield (method, pair, whether all splits are needed) for each cell and each experiment.
 
-    A training gets all splits, so that its inputs stay the same when another split is tested.
+    A cell reads only the tested split. A training gets all splits, so that its inputs stay the same
+    when another split is tested.
     """
     for method, corpus, degradation in cells:
         yield method, (corpus, degradation), False
@@ -164,6 +170,6 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
 
 
 def _tested_split(loaded: Params, corpus: str) -> Split | None:
-    """The tested split of a corpus that has others too; else None."""
+    """The split on which a corpus is tested; None if it is not tested, or has no other split."""
     test = loaded.tests.corpora.get(corpus)
     return test.split if test and splits(loaded.corpora[corpus]) > {test.split} else None

@@ -17,25 +17,32 @@ Margin = Annotated[FiniteFloat, Field(ge=0)]
 
 
 class PublishedFigures(Strict):
-    """A paper's values of the claim's metric with and without the part, and where it prints them."""
+    """A paper's values of the claim's metric, to show beside the measured effect."""
 
     model_config = ConfigDict(serialize_by_alias=True)
 
     with_: FiniteFloat = Field(alias="with")
+    """The paper's value with the part."""
     without: FiniteFloat
+    """The paper's value without the part."""
     source: str | None = None
+    """Where the values are printed, such as the paper and its table."""
 
 
 class Claim(Strict):
-    """The claim that the experiments `with` a part are better than those `without` it.
+    """An ablation: the claim that the experiments `with` some part beat those `without` it.
 
-    Each side names one experiment per seed. They are compared by `metric` under `degradation`, on
-    the clips of `corpus`, or of all tested corpora together if it is not given. `protocol` replaces
-    each corpus's lead protocol. The sides must have the same training data, steps and seeds, except
-    for those that `subject` names. `note` is a caveat that is shown beside the verdict.
+    Each of the two sides lists one experiment per seed. Both sides must have the same training
+    data, number of steps and seeds. If such a difference is what the claim tests, name it in
+    `subject`.
 
-    An effect whose whole interval lies within ±`margin`, in the metric's unit, is negligible. With
-    `by_corpus: true`, each corpus gets a verdict of its own.
+    The sides are compared by `metric` under `degradation`, on the test clips of `corpus`. Without
+    `corpus`, the clips of all tested corpora that have this metric are pooled. With
+    `by_corpus: true`, each corpus gets its own verdict instead. The scores are those of `protocol`,
+    by default each corpus's first one.
+
+    If the effect's whole confidence interval lies within ±`margin`, in the metric's unit, the
+    verdict is *negligible*. `note` is a caveat that the report shows beside the verdict.
     """
 
     model_config = ConfigDict(serialize_by_alias=True)

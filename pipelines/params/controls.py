@@ -32,7 +32,8 @@ _DATA = (
 """The keys that determine the samples of a training step."""
 
 _AUGMENTATIONS = tuple(f"training.{key}" for key in ("flips", "reverse", "intervals", "augment"))
-"""They change the samples too. A claim may test them without a `subject`, if nothing else differs."""
+"""The keys of augmentations, which also change the samples. A claim may differ in them without
+`subject: data`, but only if its sides differ in nothing else."""
 
 _LISTS_OF_ENTRIES = ("training.degradation", "training.losses", "training.augment")
 
@@ -41,11 +42,14 @@ _PRETRAINED = ("weights", "sha256")
 
 
 def settings(params: Params, name: str) -> Settings:
-    """Return all that params.yaml and the recipes say about how a network is made.
+    """Return all settings that determine the network `name`, by dotted key.
 
-    The keys of its initial checkpoint have the prefix `start.`. An experiment without a training
-    has the keys of its initial checkpoint, overridden by its own. Names of entries and profiles are
-    left out, since only their content matters.
+    `name` is an experiment, a baseline, or an entry of `starts`, `joins` or `latents`. Any other
+    name, such as `scratch`, has no settings.
+
+    The settings of the network's initial checkpoint have the prefix `start.`. An experiment without
+    a training instead has the settings of its initial checkpoint, overridden by its own. The names
+    of experiments and profiles are left out, since only their content matters.
     """
     if latents := params.latents.get(name):
         return settings(params, latents.start)
@@ -92,7 +96,11 @@ def steps(network: Settings) -> int:
 
 
 def _budget(network: Settings) -> Counter[str]:
-    """The steps of a network by a description of their data. Pretrained weights have 0 steps."""
+    """Count a network's training steps for each kind of training data, with initial checkpoints.
+
+    A key is the values of a training's `_DATA` settings, as JSON. Pretrained weights appear under
+    their name and checksum with 0 steps, so that other weights count as other data.
+    """
     budget: Counter[str] = Counter()
     for key, value in network.items():
         own = _ANCESTORS.sub("", key)
@@ -105,6 +113,7 @@ def _budget(network: Settings) -> Counter[str]:
 
 
 def _seeds(network: Settings) -> Settings:
+    """The training seeds among a network's settings, including those of its initial checkpoints."""
     return {key: value for key, value in network.items() if _ANCESTORS.sub("", key) == _SEED}
 
 
@@ -123,12 +132,19 @@ def recipe_and_seeds(params: Params, name: str) -> tuple[str, str]:
 
 
 def by_seed(params: Params, side: Sequence[str]) -> list[str]:
-    """Sort the experiments of a side by their seeds, which pairs them with the other side's."""
+    """Sort the experiments on one side of a claim by their seeds.
+
+    When both sides are sorted like this, the experiments at the same index are compared.
+    """
     return sorted(side, key=lambda name: list(_seeds(settings(params, name)).values()))
 
 
 def differences(params: Params, claim: Claim) -> list[str]:
-    """Describe each key in which the sides of a claim differ, as `key: with, instead of without`."""
+    """Describe each setting in which the two sides of a claim differ, in one line each.
+
+    An example is `options.channels: 64, instead of 32`. The first value is that of the side `with`
+    the part.
+    """
     one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
     lines = []
     for key in _changed_keys(one, other):
@@ -137,10 +153,13 @@ def differences(params: Params, claim: Claim) -> list[str]:
 
 
 def forgotten_options(params: Params, claim: Claim) -> list[str]:
-    """The network's options, if only one side of a claim has any and the trainings differ too.
+    """Return the keys of the network options that one side of a claim has probably forgotten.
 
-    This is what an ablation of a loss looks like if its profile has `inherits`, which copies only
-    the training, and does not repeat the `options`. It then compares two different networks.
+    `inherits` copies only the training recipe. A profile that inherits in order to change a loss,
+    and does not repeat the `options`, therefore builds another network by accident.
+
+    This is assumed if both sides have the same method, their trainings differ, and only one side
+    has any options. In all other cases the result is empty.
     """
     one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
     changed = _changed_keys(one, other)
@@ -195,6 +214,7 @@ def _by_name(entries: list[Settings]) -> dict[str, Settings]:
 
 
 def _describe_inside(key: str, one: Settings, other: Settings) -> list[str]:
+    """Describe each setting that differs between two versions of the entry at `key`."""
     changed = [name for name in one | other if one.get(name) != other.get(name)]
     return [_describe_change(f"{key}.{name}", one.get(name), other.get(name)) for name in changed]
 
@@ -220,11 +240,14 @@ def _other_seeds(params: Params, claim: Claim) -> Iterator[str]:
 
 
 def check(params: Params, name: str) -> None:
-    """Check that a claim compares like with like. Its experiments must exist.
+    """Check that the two sides of the claim `name` can be compared fairly.
+
+    The caller must have checked that the claim's experiments exist.
 
     Raises:
-        VSRError: a side is not one recipe with several seeds, the sides have different numbers of
-            experiments, or they differ in data, steps or seeds that `subject` does not name.
+        VSRError: an experiment is on both sides; the experiments of one side differ in more than
+            their seeds, or repeat a seed; the sides have different numbers of experiments; or they
+            differ in data, steps or seeds, and `subject` does not say so.
     """
     claim, user = params.claims[name], f"params.yaml: claims.{name}"
     for both in filter(claim.with_.__contains__, claim.without):
@@ -245,6 +268,10 @@ def check(params: Params, name: str) -> None:
 
 
 def _check_repetitions(params: Params, side: Sequence[str], user: str) -> None:
+    """Check that the experiments of one side differ only in their seeds, and that none repeats.
+
+    `user` is the beginning of an error message, which names the claim.
+    """
     networks = {name: settings(params, name) for name in side}
     seen: dict[str, str] = {}
     for name, network in networks.items():

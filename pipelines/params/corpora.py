@@ -50,10 +50,13 @@ class Embedded(Described):
     """A synthetic corpus that is generated from a seed (`pipelines/synthetic`)."""
 
     source: str
+    """The file with the fingerprint of the code that generates the clips, such as
+    `data/code/parallax.json`."""
     seed: Seed
     height: Annotated[int, Field(ge=32)]
     width: Annotated[int, Field(ge=32)]
     frames: Annotated[int, Field(ge=2)]
+    """The number of frames in each clip."""
     clips: Annotated[dict[Split, PositiveInt], Field(min_length=1)]
     """The number of clips per split."""
 
@@ -94,26 +97,29 @@ class OwnClips(Described):
 class Footage(OwnClips):
     """A corpus of your own clips.
 
-    `source` is a folder of video files (`videos`), of folders of PNG frames (`frames`), or of such
-    folders with a G-buffer next to every frame, as EXR or NPZ (`gbuffers`).
-
-    `splits` maps names of clips to splits. `hold_out` moves so many further clips into other splits,
-    evenly spaced in the order of their names, as in `{validation: 2, test: 4}`. They stay there when
-    clips are added or removed. All others are in `split`. `fps` is the frame rate of
-    PNG frames, 25 by default; videos have their own. `normals` is the coordinate system of the
-    normals in G-buffers: `world`, the default, as Blender writes them, or `camera` (x right, y
-    down, z forward). Only normals in camera coordinates can follow a flipped crop. `exclude` names
-    clips to leave out.
+    `source` is a folder. With `kind: videos`, it holds video files. With `frames`, it holds one
+    folder of PNG frames per clip. With `gbuffers`, each frame also has a G-buffer next to it, as
+    EXR or NPZ.
     """
 
     kind: Literal["videos", "frames", "gbuffers"]
     source: str
     split: Split
+    """The split of all clips that `splits` and `hold_out` do not put elsewhere."""
     splits: dict[str, Split] = {}
+    """The splits of single clips, by the clip's name."""
     hold_out: dict[Split, PositiveInt] | None = optional()
+    """How many further clips to move into other splits, as in `{validation: 2, test: 4}`. They are
+    chosen evenly spaced in the order of their names. They stay in their splits when clips are added
+    or removed."""
     fps: PositiveFloat | None = None
+    """The frame rate of PNG frames; 25 by default. Videos have their own."""
     normals: Literal["world", "camera"] | None = None
+    """The coordinate system of the normals in G-buffers: `world`, the default, as Blender writes
+    them, or `camera` (x right, y down, z forward). Only normals in camera coordinates can be
+    flipped together with a training crop."""
     exclude: list[str] = []
+    """The names of clips to leave out."""
 
 
 class Pairs(OwnClips, Aligned):
@@ -121,7 +127,8 @@ class Pairs(OwnClips, Aligned):
 
     Both hold videos or folders of frames with the same names. The LR clips are the degradation
     `given`. `split` is `test` by default; `splits` and `fps` are as for `Footage`. If the two sides
-    differ in length or size, or are shifted, `frames`, `size` and `offset` cut both to what they share.
+    differ in length or size, or are shifted, `frames`, `size` and `offset` cut both to what they
+    share.
     """
 
     kind: Literal["pairs"]

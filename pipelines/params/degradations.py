@@ -97,6 +97,7 @@ K = TypeVar("K")
 
 
 def _shares(shares: dict[K, float]) -> dict[K, float]:
+    """Return probabilities unchanged, or raise `ValueError` if they do not add up to 1."""
     if abs(sum(shares.values()) - 1) > 1e-6:
         raise ValueError(f"the shares must add up to 1, not {sum(shares.values()):g}")
     return shares
@@ -209,6 +210,7 @@ def step_classes() -> dict[str, Any]:
 
 @cache
 def _any_step() -> TypeAdapter[Step]:
+    """A validator that accepts every kind of step, and chooses the class by the key `op`."""
     union: Any = Annotated[Union[*step_classes().values(), Choice], Field(discriminator="op")]
     return TypeAdapter(union)
 

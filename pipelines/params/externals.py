@@ -16,15 +16,16 @@ EXTERNAL = "external"
 class External(Aligned):
     """Another tool as a method: its existing `results`, or a `command` that restores one clip.
 
-    `results` is a folder with a video or a folder of frames for every test clip; `{corpus}` and
-    `{degradation}` in the path stand for those of the tested pair. `corpus` and `degradation`
-    restrict the method to matching pairs.
+    `results` is a folder with a video or a folder of frames for every test clip. In its path,
+    `{corpus}` and `{degradation}` stand for those of the tested pair.
 
-    `command` is a program with its arguments, run without a shell. It runs in `folder`, by default
-    the workspace, gets the LR clip as `frames` or, with `input: video`, as a lossless video, and is
-    stopped after `timeout` seconds, by default an hour.
+    `command` is a program with its arguments, which is run without a shell. In it, `{input}` stands
+    for the LR clip, and `{output}` for the folder to write to. The LR clip is a folder of frames,
+    or a lossless video with `input: video`. The command runs in `folder`, by default the workspace.
+    It is stopped after `timeout` seconds, by default an hour.
 
-    See docs/external.md.
+    With `corpus` or `degradation`, the tool is tested only on that corpus or under that
+    degradation. See docs/external.md.
     """
 
     method: Literal["external"] | None = None

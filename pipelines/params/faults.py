@@ -28,14 +28,15 @@ _OWN_CODE = {
     "kind": 'A loss of your own is {kind: own, code: "networks/FILE.py:FUNCTION", takes: frame, '
     "weight: 1}; see docs/training.md.",
 }
-"""By the key that selects a kind of entry, how to name your own code in place of an unknown kind."""
+"""Advice on how to use your own code, for the error about an unknown `op`, `backend` or `kind`."""
 
 
 def most_important(error: ValidationError) -> ErrorDetails:
     """Return the pydantic validation error that should be reported first.
 
-    An unknown key comes first, since a misspelt key is also reported as a missing one. A violated
-    rule comes next, before the other types that a union would have accepted.
+    An unknown key comes first, since a misspelt key is also reported as a missing one. An error
+    from one of our validators comes next. For a union of types, it says more than pydantic's
+    complaints that the value is none of the other types.
     """
     return min(error.errors(), key=_rank)
 
@@ -44,8 +45,11 @@ def of_entries(error: ValidationError) -> list[ErrorDetails]:
     """Choose the validation errors to report, at most `MAX_SHOWN`.
 
     Each invalid entry, such as one experiment, gets its most important error. If that is an unknown
-    key, the entry's missing keys follow, unless the unknown key is a typo of them. An invalid value
-    that YAML aliases repeat is reported once.
+    key, the first error about a key that is missing beside or below it follows. One is enough,
+    because `sentence` names missing keys together. A key does not count as missing if an unknown
+    key is a typo of it.
+
+    An invalid value that YAML aliases repeat in a recipe file is reported once.
     """
     errors = error.errors()
     most_important_by_entry: dict[Location, ErrorDetails] = {}
@@ -101,6 +105,7 @@ def _missing_below(place: Location, errors: Sequence[ErrorDetails]) -> list[Erro
 
 
 def _rank(fault: ErrorDetails) -> int:
+    """The sort key of an error: the lower, the more important. See `most_important`."""
     order = ("extra_forbidden", "value_error")
     return order.index(fault["type"]) if fault["type"] in order else len(order)
 
@@ -173,10 +178,10 @@ def _missing_keys(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDet
 
 
 def _describe_key(fault: ErrorDetails, schema: Schema, depth: int) -> str:
-    """Quote a missing key without the first `depth` keys of its path, and list the keys it needs.
+    """Quote the name of a missing key, followed by the keys that its value must have.
 
-    An example is `'optimiser' (with kind, betas, decay)`. So the user need not add the key first to
-    learn what it lacks in turn.
+    An example is `'optimiser' (with kind, betas, decay)`. The user thus learns all that is needed
+    from one message. The first `depth` keys of the path are left out of the name.
     """
     keys, nodes = _follow(schema, fault["loc"])
     if fault["type"] == "union_tag_not_found":

@@ -1,4 +1,4 @@
-"""Completes profiles with what they inherit: a recipe, a `network`, and the workspace's defaults."""
+"""Completes profiles with inherited recipe keys, a shared `network` and workspace defaults."""
 
 from __future__ import annotations
 
@@ -19,9 +19,10 @@ DEFAULTS = Path("recipes/defaults.yaml")
 
 
 class Defaults(Strict):
-    """Keys for all training recipes that do not set them.
+    """The content of recipes/defaults.yaml: keys for all training recipes that do not set them.
 
-    Through them, new workspaces get a behaviour that would change the results of older ones.
+    `vsr init` writes this file. New workspaces can thus get a better default, while the results of
+    workspaces without the file stay the same.
     """
 
     within_shots: bool | None = None
@@ -29,10 +30,13 @@ class Defaults(Strict):
 
 
 def completed(methods: dict[str, Any]) -> dict[str, Any]:
-    """Return the parsed recipes/methods.yaml with the inherited keys written out.
+    """Fill in the inherited keys of the parsed recipes/methods.yaml in place, and return it.
 
-    A key of a recipe replaces the inherited value as a whole. Whatever is not a mapping where one
-    belongs is left for the schema to report.
+    A training recipe with `inherits` gets the keys of that other recipe, unless it sets them
+    itself. Nested values are not merged: a recipe's own `optimiser` replaces the whole inherited
+    one. A profile without a `network` gets that of its method's other profiles.
+
+    Malformed parts, such as a list in place of a profile, are left for the schema to report.
 
     Raises:
         VSRError: a recipe inherits one that does not exist, or itself; or a method has two classes.
@@ -42,6 +46,7 @@ def completed(methods: dict[str, Any]) -> dict[str, Any]:
     recipes = _recipes(methods)
 
     def written_out(name: str, heirs: tuple[str, ...] = ()) -> dict[str, Any]:
+        """The recipe `name` with its inherited keys. `heirs` are passed down to detect a cycle."""
         parent, where = recipes[name].get(KEY), f"recipes/methods.yaml: {name}.training.{KEY}"
         if parent is None:
             return recipes[name]
@@ -97,11 +102,13 @@ def _invalid(where: str, error: ValidationError, schema: type[Strict]) -> VSRErr
 
 
 def _mappings(tree: object) -> dict[str, dict[str, Any]]:
+    """The entries of a parsed mapping whose values are mappings; empty for any other input."""
     entries = tree.items() if isinstance(tree, dict) else ()
     return {key: value for key, value in entries if isinstance(value, dict)}
 
 
 def _recipes(methods: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """The training recipes in the parsed recipes/methods.yaml by `METHOD.PROFILE`, not copied."""
     recipes = {}
     for method, profiles in methods.items():
         for name, profile in _mappings(profiles).items():

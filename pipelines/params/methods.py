@@ -52,12 +52,12 @@ class Schedule(Learning):
     crop: PositiveInt
     """The side of an LR patch in pixels."""
     clip_length: PositiveInt
-    """Its number of frames."""
+    """The number of frames in a patch."""
     precision: Precision
-    """`torch_default` is that of BasicSR and mmagic: float32, except that convolutions round their
-    inputs to TF32 on a GPU that has it. `tf32` needs such a GPU, and rounds those of matrix
-    products too. `bfloat16` and `float16` use autocast in the forward pass, the latter with loss
-    scaling."""
+    """The number format of the training. `torch_default` is what BasicSR and mmagic use: float32,
+    except that convolutions round their inputs to TF32 on a GPU that supports it. `tf32` needs such
+    a GPU, and also rounds the inputs of matrix products. `bfloat16` and `float16` use autocast in
+    the forward pass, and `float16` adds loss scaling."""
     validate_every: PositiveInt
     """The steps between validations. Each writes a checkpoint that `--weights` can load."""
     seed: Seed
@@ -108,18 +108,19 @@ class Adaptation(Strict):
     """Test-time adaptation of a copy of the network to each clip (Ada-VSR, Eq. 10).
 
     The LR clip is downsampled once more, and the network learns to restore the LR clip from the
-    result, for `steps` of `optimiser` at learning rate `rate`. `kernel` is the blur of the
-    downsampling: the true one of the clip (`oracle`), the one that `vsr diagnose` finds
-    (`diagnosed`), one `estimated` by a fit to its spectrum, or `bicubic`. With `diagnosed`, a clip
-    without blur is not adapted to. With `between`, a network that interpolates frames also learns
-    to restore the dropped frames of the downsampled clip, as in the inner loop of `meta` (Eq. 3).
+    result. It takes `steps` steps of `optimiser` at the learning rate `rate`.
     """
 
     steps: PositiveInt
     rate: PositiveFloat
     optimiser: Literal["adam", "sgd"]
     kernel: Literal["oracle", "diagnosed", "estimated", "bicubic"]
+    """The blur of that downsampling. `oracle` is the clip's true blur. `diagnosed` is the one that
+    `vsr diagnose` finds; if it finds none, the network is not adapted to the clip. `estimated` is
+    fitted to the clip's spectrum. `bicubic` is the kernel of bicubic downscaling."""
     between: bool | None = optional()
+    """For a network that interpolates frames: also learn to restore the frames that the downsampled
+    clip drops, as in the inner loop of `meta` (Eq. 3)."""
 
 
 class ValidationCrop(Strict):
@@ -140,11 +141,12 @@ class Training(Schedule, Losses):
     initial: Literal["default", "near_base"]
     """How to initialise weights that do not come from the initial checkpoint. `default` is the
     network's own scheme. With `near_base`, which suits short runs, its layer `last` starts at zero,
-    so that it first outputs the upscaled clip; a network without `last` keeps its own scheme.
-    In your own networks, layers that the constructor sets or `groups` freezes keep their weights."""
+    so that it first outputs the upscaled clip; a network without `last` keeps its own scheme. In
+    your own networks, layers that the constructor sets or `groups` freezes keep their weights."""
     groups: list[ParameterGroup] = []
-    """If several prefixes match a parameter, the longest wins. Parameters in no group train from
-    the first step at the full learning rate."""
+    """Parts of the network that have their own learning rate, or are frozen at first. If several
+    prefixes match a parameter, the longest wins. Parameters in no group train from the first step
+    at the full learning rate."""
     mirror: bool
     """Feed every clip forwards and then backwards, as one of twice the length (BasicVSR, CVPR 2021,
     on Vimeo-90K)."""
@@ -174,15 +176,17 @@ class Training(Schedule, Losses):
     """Compute losses against HR after `sharpen`, the first step of the degradation. The
     discriminator still gets the original HR frames."""
     meta: Meta | None = None
-    """Train the network to adapt to a clip."""
+    """Use meta-learning, which trains the network to adapt to a new clip in a few steps."""
     keep: Literal["best", "last"] | None = optional()
-    """The weights to keep at the end: the `last`, by default, or the `best` by PSNR on held-out
-    clips among the initial weights, those of every validation, and blends of the two."""
+    """The weights to keep at the end. The default is the `last` ones. `best` keeps those with the
+    highest PSNR on held-out clips. The candidates are the initial weights, those of every
+    validation, and blends of initial and trained weights."""
     patience: PositiveInt | None = optional()
     """Stop early after this many validations in a row without a new best."""
     validate_on: ValidationCrop | None = optional()
-    """The part of each clip to validate on. For the defaults, see `validated_frames` and
-    `pipelines.training.validation.SIDE`."""
+    """The part of each clip to validate on. By default, its sides have at most 256 LR pixels, or
+    256 HR pixels if the recipe has a `degradation`. It has `clip_length` frames. With `keep: best`
+    or `patience`, it has up to 100 frames instead."""
 
     @property
     def selects(self) -> bool:
@@ -261,9 +265,11 @@ class Training(Schedule, Losses):
 
 
 class Tiles(Strict):
-    """Tiles of a clip as VRT's authors test it. Both keys are [frames, LR pixels].
+    """Restores a clip in overlapping tiles, as VRT's authors do.
 
-    Overlaps are averaged, except for `overlap` / 2 restored pixels at the inner edges of a tile.
+    `size` and `overlap` are each [frames, LR pixels]. Where tiles overlap, their results are
+    averaged. Each tile first drops `overlap` / 2 restored pixels at the edges that face another
+    tile.
     """
 
     size: Annotated[list[PositiveInt], Field(min_length=2, max_length=2)]
@@ -285,16 +291,19 @@ class ExistingNetwork(Strict):
     """`package.module.Class`, or `file.py:Class` with a path from the workspace. A function that
     returns the module works too. It is called with the profile's `options`."""
     scale: PositiveInt
-    """The output size over the input size."""
+    """The upscaling factor: the size of the output divided by that of the input."""
     takes: Literal["image", "window", "clip"]
-    """An `image` is (N, 3, H, W). A `clip` is (N, T, 3, H, W), and all its frames are restored. Of
-    a `window`, which has the same axes, only the middle frame is."""
+    """The input of the network. An `image` is (N, 3, H, W). A `clip` is (N, T, 3, H, W), and the
+    network restores all its frames. A `window` has the same axes, but the network restores only its
+    middle frame."""
     frames: PositiveInt | None = None
-    """The frames of a window, or the fewest of a clip."""
+    """With `takes: window`, the number of frames in the window, which must be odd. With
+    `takes: clip`, the fewest frames that the network accepts."""
     pad_to: PositiveInt | None = None
     """Pad frames by reflection until their sides are multiples of this, and crop the output."""
     output: Annotated[int, Field(ge=0)] | str | None = None
-    """The index or key of the restored frames, if several results have their shape."""
+    """If the network returns several tensors with the shape of the restored frames: the index or
+    key of the right one."""
     tiles: Tiles | None = optional()
     """Restore clips in these tiles, each padded by `pad_to`."""
     priors: TakenPriors | None = optional()
@@ -325,9 +334,11 @@ class Profile(Strict):
     """
 
     network: ExistingNetwork | None = optional()
-    """The class of a method that no file registers. A method has one class; its profiles without
-    this key use the first that has it."""
+    """An existing `nn.Module` to use as this method, if the method is not built in or registered by
+    your code. A method has only one class. Profiles without this key take it from the method's
+    first profile that has it."""
     options: dict[str, Any] = {}
+    """The keyword arguments of the network's class."""
     files: list[WorkspacePath] | None = optional()
     """Files or folders that your network reads through a library that bypasses Python, such as
     OpenCV. Other files are noticed without this key."""
@@ -336,7 +347,11 @@ class Profile(Strict):
 
     @property
     def arguments(self) -> dict[str, Any]:
-        """The keywords of `models.create`. Checkpoints store them, so they never name the class."""
+        """The keyword arguments that `models.create` needs to build this profile's network.
+
+        For an existing `network`, they include its settings but not its class. Checkpoints store
+        these arguments, and must not name code to import.
+        """
         if self.network is None:
             return self.options
         return {"options": self.options, **self.network.model_dump(exclude={"class_"})}
@@ -365,12 +380,15 @@ class GivenWeights(Strict):
     weights: str | None = None
     """The name of published weights, or a path, which has a `/` or begins with `.` or `~`."""
     sha256: Annotated[str, Field(pattern="^[0-9a-f]{8,64}$")] | None = None
-    """At least the first 8 digits of a file's checksum, which ties every result to its content."""
+    """The SHA-256 checksum of the file `weights`, or at least its first 8 digits. A path requires
+    it, because it ties every result to the file's content."""
     key: str | None = optional()
-    """The entry of the file to load, such as BasicSR's `params`, which is also taken if the file
-    lacks the key. By default, averaged weights are preferred."""
+    """The entry of the checkpoint file to load, such as BasicSR's `params_ema`. If the file lacks
+    it, the entry `params` is loaded with a warning. Without `key` and `strict`, averaged (EMA)
+    weights are preferred."""
     strict: bool | None = optional()
-    """If false, tensors that the file lacks or has in another shape are not loaded."""
+    """With `false`, tensors that the file lacks or has in another shape are skipped with a warning.
+    By default they are an error."""
 
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:
@@ -381,13 +399,15 @@ class GivenWeights(Strict):
 
 
 class Start(GivenWeights):
-    """A component network that methods use as their initial checkpoint.
+    """A network that experiments use as their initial checkpoint. It is not tested itself.
 
-    It is one of: a flow network, either trained here (`training`) on a `corpus` with exact flow or
-    given as `weights`; the autoencoder of latent diffusion, trained here on the HR clips of a
-    corpus; or a pretrained `pipeline`, whose `weights` are `owner/name@revision` on huggingface.co,
-    or a folder with its `sha256`. With `profile`, it is a whole method with `weights`, which is not
-    tested as a baseline would be.
+    A flow network is either given as `weights`, or trained here by `training` on a `corpus` with
+    exact flow. The autoencoder of latent diffusion is trained here on the HR clips of `corpus`.
+
+    `network: pipeline` is a pretrained diffusion pipeline. Its `weights` are `owner/name@revision`
+    on huggingface.co, or a folder with its `sha256`.
+
+    With `profile`, `network` names a whole method, which is loaded from `weights`.
     """
 
     network: Name
@@ -479,9 +499,9 @@ class Passes(Strict):
 class Test(Strict):
     """How a corpus is tested: the split to restore, the passes, and the protocols and metrics.
 
-    The first protocol is the lead protocol, which the report shows first. It measures all metrics,
-    the others only those that depend on the protocol's channel. With `keep_frames: false`, only the
-    scores and the report's images of a network are kept, and a new metric restores the clips again.
+    The first protocol is the lead protocol, which the report shows first. All metrics are computed
+    under it. The other protocols compute only the metrics that depend on the colour channel, such
+    as PSNR.
     """
 
     split: Split
@@ -489,10 +509,14 @@ class Test(Strict):
     protocols: Protocols
     metrics: Choices
     keep_frames: bool | None = optional()
+    """With `false`, a network's restored clips are not stored, which saves disk space. Only the
+    scores and the report's images are kept, so adding a metric restores the clips again."""
     sparse: dict[Term, PositiveInt] | None = optional()
-    """For slow metrics of single frames: `{lpips_vgg: 10}` scores only the frames 5, 15 and so on."""
+    """Score only every n-th frame by a slow metric of single frames. `{lpips_vgg: 10}` scores the
+    frames 5, 15, 25 and so on."""
     optional: Choices | None = optional()
-    """Those of the `metrics` whose columns stay empty if their code or weights are missing."""
+    """The `metrics` that may be skipped. If the code or weights of such a metric are missing, its
+    column stays empty."""
 
     @model_validator(mode="after")
     def _check_optional(self) -> Test:
@@ -515,23 +539,22 @@ class Tests(Strict):
 
 
 class Diagnosed(Strict):
-    """A summary of what `vsr diagnose` estimated for one clip.
-
-    It has the (height, width), the standard deviations of the blur in pixels and of the noise in
-    8-bit levels, and x264's constant rate factor. Values that cannot be estimated are absent.
-    """
+    """What `vsr diagnose` estimated for one clip. Values that it cannot estimate are absent."""
 
     size: tuple[PositiveInt, PositiveInt]
+    """The height and width of the frames."""
     blur: PositiveFloat | None = None
+    """The standard deviation of the blur, in pixels."""
     noise: Annotated[float, Field(ge=0)] | None = None
+    """The standard deviation of the noise, in 8-bit levels."""
     crf: Annotated[float, Field(ge=0, le=51)] | None = None
+    """The strength of the compression, as x264's constant rate factor."""
 
 
 class Suite(Strict):
     """One table of the report: a row per method, and a column per corpus, degradation and metric.
 
-    Its first metric ranks the methods. `footage` maps clips to their diagnosis, if the suite reproduces the degradation of the user's
-    own footage. The report shows such suites first.
+    Its first metric ranks the methods.
     """
 
     title: str
@@ -540,3 +563,5 @@ class Suite(Strict):
     degradations: Names
     metrics: Choices
     footage: dict[str, Diagnosed] = {}
+    """The diagnosis of each of your own clips, if the suite imitates their degradation. The report
+    shows such suites first."""

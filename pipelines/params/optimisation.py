@@ -26,7 +26,10 @@ Precision = Literal["float32", "torch_default", "tf32", "bfloat16", "float16"]
 
 
 def _by_code(built_in: str, own: str) -> ChosenBy:
-    """Choose between two schemas, by their names: `own` for an entry that has the key `code`."""
+    """Return a pydantic discriminator for a union of a built-in schema and one for a user's code.
+
+    The arguments are the tags of the two schemas. An entry with the key `code` gets `own`.
+    """
 
     def choose(entry: object) -> str:
         has_code = isinstance(entry, OwnCode) or isinstance(entry, dict) and "code" in entry
@@ -50,6 +53,7 @@ class Optimiser(Strict):
     @model_validator(mode="before")
     @classmethod
     def _point_to_code(cls, entry: Any) -> Any:
+        """Reject an unknown `kind` with a message that shows how to name any other optimiser."""
         kind = entry.get("kind", "adam") if isinstance(entry, dict) else entry
         if isinstance(kind, str) and kind not in ("adam", "adamw", "muon"):
             raise ValueError(
@@ -144,16 +148,20 @@ class Learning(Strict):
     final_rate: NonNegativeFloat | None = Field(
         default=None, validate_default=True, exclude_if=lambda value: value is None
     )
-    """The learning rate at the end of the cosine, which requires it. It is the same for all groups
-    of parameters, except that a group which starts below it keeps its learning rate."""
+    """The learning rate at the end of the cosine schedule. It is required unless you choose another
+    `schedule`. It is the same for all groups of parameters, except that a group which starts below
+    it keeps its learning rate."""
     periods: Annotated[list[Period], Field(min_length=1)] | None = None
-    """The cosine restarts at each. Their iterations must sum to those of the training."""
+    """Splits the cosine schedule into periods, each of which restarts it. Their iterations must add
+    up to those of the training."""
     warmup: PositiveInt | None = optional()
-    """The first iterations, in which a factor on the learning rate rises linearly to 1."""
+    """The number of steps at the start in which the learning rate rises linearly to its scheduled
+    value."""
     clip_gradients: PositiveFloat | None
     """The maximum norm of the gradient; null for no clipping."""
     ema: Annotated[float, Field(gt=0, lt=1)] | None
-    """The decay of a moving average of the weights, which is validated and saved; null for none."""
+    """The decay of an exponential moving average of the weights; null for none. The averaged
+    weights are the ones that are validated and saved."""
 
     @field_validator("final_rate")
     @classmethod
@@ -206,8 +214,8 @@ class OutputLoss(Weighted):
     """A loss between the ground truth and the restored frames."""
 
     of: str | None = None
-    """Another output of the network, in place of the restored frames. For a smaller one, the ground
-    truth is downscaled by area averaging."""
+    """The name of another output of the network, to compare in place of the restored frames. If
+    that output is smaller, the ground truth is downscaled to it by area averaging."""
 
 
 class Charbonnier(OutputLoss):
@@ -316,7 +324,8 @@ class OwnLoss(OutputLoss, OwnCode):
     reference: bool | None = optional()
     """With `false`, it gets only the restored frames, and no ground truth."""
     better: Literal["higher", "lower"] | None = optional()
-    """`higher` marks a similarity such as SSIM, whose loss is 1 minus its value."""
+    """Set it to `higher` if your code returns a similarity, such as SSIM. The loss is then 1 minus
+    that value."""
     output: NonNegativeInt | str | None = optional()
     """If it returns several values: the index or key of the loss, or `sum` to add them up."""
     reduction: Literal["mean", "sum"] | None = optional()

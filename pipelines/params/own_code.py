@@ -13,7 +13,11 @@ from pipelines.params.base import Strict, check_sha256, optional
 
 
 def check_reference(reference: str) -> str:
-    """Return the name of a user's class or function, or raise `ValueError` if it has another form."""
+    """Check the form of a reference to a class or function, and return it unchanged.
+
+    Raises:
+        ValueError: it is not written as `package.module.name` or `path/to/file.py:name`.
+    """
     if reference.endswith(".py") or not re.fullmatch(r"(.+\.py:|\w+(\.\w+)*[.:])\w+", reference):
         raise ValueError("write package.module.Class or path/to/file.py:Class")
     return reference
@@ -41,7 +45,8 @@ class OwnCode(Strict):
     """
 
     code: Annotated[str, AfterValidator(check_reference)]
-    """`file.py:name` with a path from the workspace, or `package.module.name`."""
+    """The function or class, as `file.py:name` with a path relative to the workspace, or as
+    `package.module.name`."""
     options: dict[str, Any] = {}
     """Keyword arguments. A class is created with them, and a function gets them in every call."""
     files: list[WorkspacePath] | None = optional()
@@ -51,7 +56,8 @@ class OwnCode(Strict):
     """The name of published weights, or a path, which has a `/` or begins with `.` or `~`. The code
     gets the file's path as the option `weights`."""
     sha256: Annotated[str, Field(pattern="^[0-9a-f]{8,64}$")] | None = None
-    """At least the first 8 digits of the checksum of a file of `weights`."""
+    """The SHA-256 checksum of the file `weights`, or at least its first 8 digits. It is required if
+    `weights` is a path."""
 
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:

@@ -16,10 +16,11 @@ class OwnMetric(OwnCode):
     trial = "pipelines.metrics.own:try_metric"
 
     takes: Literal["frame", "clip"]
-    """A `frame` is (1, 3, H, W), and a `clip` (1, T, 3, H, W)."""
+    """What your code gets in one call: a `frame` (1, 3, H, W), or a `clip` (1, T, 3, H, W)."""
     reference: bool
     """Whether it gets the ground truth, as its second argument."""
     better: Literal["higher", "lower"]
+    """Whether higher or lower values are better."""
     device: Literal["cpu"] | None = optional()
     """With `cpu`, it gets its tensors on the CPU even if the stage has a GPU."""
     label: str | None = None

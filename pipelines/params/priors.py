@@ -29,17 +29,25 @@ class Sam(Strict):
     backend: Literal["sam", "sam2"]
     weights: str
     points_per_side: PositiveInt
+    """The number of points along each side of the grid of prompts."""
     masks_per_point: Literal[1, 3]
     pred_iou_threshold: PositiveFloat  # transformers treats 0 as no filter
     stability_threshold: PositiveFloat
+    """The lowest stability of a mask that is kept. The stability is the mask's area at logits above
+    1, divided by its area at logits above −1."""
     nms_threshold: PositiveFloat
+    """If the bounding boxes of two masks have a higher IoU than this, the worse mask is dropped."""
     max_masks: Masks
     batch: PositiveInt
     side: Annotated[int, Field(ge=128, le=2048, multiple_of=32)] | None = None
 
 
 class Felzenszwalb(Strict):
-    """Masks by Felzenszwalb's graph-based segmentation (scikit-image). It needs no weights."""
+    """Masks by Felzenszwalb's graph-based segmentation (scikit-image). It needs no weights.
+
+    `scale`, `sigma` and `min_size` are the arguments of `skimage.segmentation.felzenszwalb`.
+    `max_masks` is the highest number of masks per frame.
+    """
 
     backend: Literal["felzenszwalb"]
     scale: PositiveFloat
@@ -93,7 +101,8 @@ class OwnPrior(OwnCode):
     """For a prior that is smaller than its frames: the side of the square of LR pixels that one
     value describes. Frames are padded to multiples of it before the code gets them."""
     batch: PositiveInt | None = optional()
-    """The most frames in one call. By default it is one `frame`, or the whole `clip`."""
+    """The most frames that your code gets in one call. The default is 1 with `takes: frame`, and
+    the whole clip with `takes: clip`."""
 
     @property
     def stride(self) -> int:
@@ -102,7 +111,7 @@ class OwnPrior(OwnCode):
 
     @property
     def frames_per_call(self) -> int | None:
-        """`batch` or its default; None for all frames of a clip."""
+        """The most frames that the code gets in one call; None for the whole clip."""
         return self.batch or (1 if self.takes == "frame" else None)
 
 

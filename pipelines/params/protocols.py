@@ -51,7 +51,8 @@ class OwnProtocol(Strict):
     frames: Literal["all", "centre"] | None = None
     """With `centre`, only the middle frame of each clip is scored; by default `all` are."""
     mirrored: bool = False
-    """Whether it scores clips restored forwards and then backwards; as in the test's `passes`."""
+    """Whether the protocol expects clips that were restored forwards and then backwards. It must
+    agree with `mirrored` in the test's `passes`."""
 
     @model_validator(mode="after")
     def _check_skip(self) -> OwnProtocol:
@@ -61,7 +62,7 @@ class OwnProtocol(Strict):
 
     @property
     def name(self) -> str:
-        """The channel, followed by each other key that does not have its default."""
+        """The name, such as `y_border4`: the channel, then each key that is not at its default."""
         words: list[str] = [self.channel]
         if self.border:
             words.append(f"border{self.border}")

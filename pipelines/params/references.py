@@ -81,6 +81,7 @@ def _collect_errors(errors: list[str]) -> Iterator[None]:
 
 
 def _check_recipes(params: Params, errors: list[str]) -> None:
+    """Check that the listed degradations have recipes, with no reserved name or range of scales."""
     for name in sorted(params.recipes.keys() & {RENDERED, GIVEN}):
         raise VSRError(
             f"params.yaml: recipes.{name}: {name!r} is reserved for LR clips that come with a "
@@ -103,6 +104,11 @@ def _check_recipes(params: Params, errors: list[str]) -> None:
 
 
 def _check_known(kind: str, name: str, names: Iterable[str], user: str) -> None:
+    """Raise `VSRError` unless `name` is one of `names`.
+
+    In the message, `kind` says what was expected, such as "corpus". `user` is the entry of
+    params.yaml that uses the name, such as `experiments.tiny`.
+    """
     known = list(names)
     if name not in known:
         raise VSRError(f"params.yaml: {user}: {unknown(kind, name, known)}")
@@ -226,6 +232,7 @@ def _check_experiments(params: Params, errors: list[str]) -> None:
 
 
 def _check_experiment(params: Params, key: str, computed: Container[tuple[str, str]]) -> None:
+    """Check one experiment. `computed` holds each (prior, frames) that is available."""
     user, experiment = f"experiments.{key}", params.experiments[key]
     _check_known("corpus", experiment.corpus, params.corpora, user)
     if isinstance(params.corpora[experiment.corpus], Unpaired):
@@ -272,7 +279,10 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
 
 
 def _check_latents(params: Params, errors: list[str]) -> None:
-    """Check that latents share the corpus and degradation of the experiments around them."""
+    """Check that each entry of `latents` has the same stored LR clips as its experiments.
+
+    These are the experiment that samples the latents, and those that start from them.
+    """
     for key, latents in params.latents.items():
         with _collect_errors(errors):
             _check_known("experiment", latents.start, params.experiments, f"latents.{key}")
@@ -327,6 +337,7 @@ def _check_starts(params: Params, errors: list[str]) -> None:
 
 
 def _check_tests(params: Params, errors: list[str]) -> None:
+    """Check the corpora, degradations and methods that `tests` and `suites` name."""
     for corpus in params.tests.corpora:
         _check_known("corpus", corpus, params.corpora, "tests.corpora")
     for degradation in params.tests.degradations:

@@ -13,7 +13,11 @@ from pipelines.params.optimisation import Learning
 
 
 def rate_rose(recipe: Schedule) -> bool:
-    """Whether a learning rate of the recipe, or of its discriminator, starts below `final_rate`."""
+    """Whether releases up to 0.8 trained this recipe with a rising learning rate.
+
+    They did if the learning rate of any trained group of parameters, or of the discriminator,
+    starts below the `final_rate` of a cosine schedule.
+    """
     if not isinstance(recipe, Training):
         return _starts_below_final(recipe, [1.0])
     factors = []

@@ -96,6 +96,10 @@ def read(path: Path) -> dict[str, object]:
 
 @lru_cache(maxsize=8)  # a stage reads each file three times, and edits are checked on copies
 def _parse(text: str, most: int) -> object:
+    """Parse a YAML text. Raises `_TooManyValues` if it has more than `most` values.
+
+    The result is cached, so the caller must copy it before changing it.
+    """
     loader = _Loader(text)
     node = loader.get_single_node()
     if node is None:
@@ -125,9 +129,10 @@ def _tag_numbers(node: yaml.Node, in_options: bool) -> None:
 
 
 def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:
-    """Return the original text and line number of the scalar at a pydantic error location.
+    """Return a value as the user typed it in a YAML file, with its line number from 1.
 
-    Returns None if the file has no scalar there.
+    `location` is the path to the value, from a pydantic error. The result is None if the file has
+    no scalar there. An error message can thus quote `no`, where YAML has read False.
     """
     loader = _Loader(path.read_text(encoding="utf-8"))
     key, node = None, loader.get_single_node()
@@ -168,7 +173,9 @@ def _remedy(path: Path) -> str | None:
 
 
 def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:
-    """Count the values in a node with its aliases expanded, saturating at `most + 1`.
+    """Count the values in a node as if its aliases were written out, up to `most + 1`.
+
+    `counted` caches the counts by node id, so that nested aliases do not take exponential time.
 
     Raises:
         yaml.YAMLError: a key appears twice; PyYAML would silently keep the last.

@@ -36,10 +36,16 @@ _NOT_PERCEPTUAL = ("psnr", "ssim", "ms_ssim", "consistency", "warping_error", "t
 """Prefixes of the metrics of fidelity and of motion."""
 
 FASTER = 0.9
-"""The share of the best method's time below which another is faster. Timings vary by about a tenth."""
+"""A method counts as faster than the best one if it takes less than this share of its time.
+
+Smaller gains are ignored, because timings vary by about a tenth.
+"""
 
 MARGINS: Mapping[str, float] = MappingProxyType({"psnr": 0.2})
-"""The defaults of `margins` in params.yaml: by metric, the loss that a faster method may have."""
+"""The defaults of `margins` in params.yaml.
+
+For each metric, a faster method may score this much worse than the best and still be recommended.
+"""
 
 
 @dataclass(frozen=True)
@@ -70,7 +76,10 @@ class Contender:
 
     @property
     def named(self) -> str:
-        """The method as the subject of a sentence: "<title>, run as <label>," or just the label."""
+        """The method as the subject of a sentence, such as `BasicVSR (small), run as tiny,`.
+
+        A method without a `title` is called by its `label` alone.
+        """
         return f"{self.title}, run as {self.label}," if self.title else self.label
 
     def near(self, best: Contender) -> bool:
@@ -94,7 +103,9 @@ class Contender:
 class Answer:
     """The ranking of two or more methods on a test pair by one metric, best first.
 
-    `margin` is the loss that is acceptable for a faster method, in the metric's unit; None for none.
+    `reference` is the method over which gains are given, usually bicubic. `margin` is how much
+    worse than the best a faster method may score and still be recommended, in the metric's unit. If
+    it is None, the best method is always recommended.
     """
 
     pair: Pair
@@ -122,9 +133,11 @@ class Answer:
         return self.second.behind is not None and self.second.behind.clips < FEWEST
 
     def _faster(self) -> Iterator[tuple[Contender, Difference, float]]:
-        """The methods that are faster than the best, each with its loss and its share of the time.
+        """Yield the methods that are faster than the best one, in the order of the ranking.
 
-        Only times from the hardware and settings of the best one are compared.
+        Each comes with its difference in score from the best, and its time as a share of the best
+        one's. A method is skipped unless both were timed on the same hardware with the same
+        settings, and with their priors.
         """
         timing = self.best.cell.timing
         if timing is None or timing.without_priors:
@@ -150,7 +163,11 @@ class Answer:
 
     @property
     def recommended(self) -> Contender:
-        """The fastest method whose loss is within the margin with its whole interval, or the best."""
+        """The fastest method that is nearly as good as the best one, or else the best one itself.
+
+        Nearly as good means that the whole confidence interval of its difference from the best lies
+        within ±`margin`.
+        """
         return self._choice()[0]
 
     @property
@@ -175,9 +192,15 @@ class Answer:
         )
 
     def undecided(self) -> str:
-        """A sentence on how many clips would show whether a faster method is within the margin.
+        """Return a sentence on how many test clips it would take to judge a faster method.
 
-        It concerns the best such method. It is empty if there is none, or if one is recommended.
+        With few clips, a method's gap to the best is too uncertain to tell whether it is within the
+        margin. An example of the sentence is "About 12 clips instead of 4 would show whether the
+        faster lite is within 0.20 dB of the best."
+
+        It is about the highest-ranked faster method that is not clearly outside the margin. It is
+        empty if there is no such method, if there is no margin, or if a faster method is already
+        recommended.
         """
         if not self.margin or self.recommended is not self.best:
             return ""
@@ -286,7 +309,10 @@ def _one_per_method(
 
 
 def _mean_over_seeds(seeds: Sequence[Scores], metric: str) -> tuple[Scores, Spread]:
-    """Average one metric over the seeds, on the whole set and on each clip that all of them have."""
+    """Average a metric over the seeds; return the averaged scores and the spread over seeds.
+
+    The scores have the mean of the whole set, and that of each clip that all seeds have.
+    """
     values_by_seed = [by_clip(scores, metric) for scores in seeds]
     clips = {}
     for clip, clip_scores in seeds[0].clips.items():
@@ -342,7 +368,11 @@ def _ranking_metrics(params: Params, pair: Pair, cells: Sequence[Cell]) -> list[
 
 
 def caveat(found: Iterable[Answer]) -> str:
-    """Return a warning if any best method or runner-up has a `small` profile, else ""."""
+    """Warn that the rankings rest on small networks; empty if they do not.
+
+    They do if the best or second-best method of any ranking has a profile whose name begins with
+    `small`.
+    """
     for ranking in found:
         for contender in ranking.best, ranking.second:
             if (contender.cell.profile or "").startswith("small"):
@@ -381,7 +411,12 @@ def disagreements(params: Params, cells: Sequence[Cell]) -> list[str]:
 
 
 def sentence(found: Sequence[Answer]) -> str:
-    """Recommend a method for the first test pair, describe the best one, and count its wins."""
+    """Summarise rankings by one metric in a few sentences, for the top of the report.
+
+    They name the best method on the first test pair, with its score, gain and time, and say on how
+    many pairs it is best. They also recommend a faster method if one is nearly as good. `found`
+    must not be empty.
+    """
     first = found[0]
     best = first.best
     metric = first.metric
@@ -419,7 +454,7 @@ def _with_unit(metric: Heading, text: str) -> str:
 
 
 def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
-    """A sentence for each result that a ranking leaves out because it lacks some frames."""
+    """A sentence for each result that is not ranked, because some of its frames have no score."""
     sentences = []
     for cell in cells:
         if not cell.applicable or cell.method not in params.tested:

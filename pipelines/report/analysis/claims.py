@@ -91,7 +91,11 @@ class Finding:
         return NEGLIGIBLE if margin and effect.within(margin) else _VERDICTS[effect.verdict]
 
     def holds_at(self, level: float) -> bool:
-        """Whether the verdict decides the claim, and is the same at this confidence level."""
+        """Whether the verdict stays the same at the confidence `level`, such as 0.99.
+
+        It is always False for "not significant" and "no result". Holm's correction calls this with
+        stricter levels than the verdict's own.
+        """
         if self.scores is None or self.verdict == NOT_SIGNIFICANT:
             return False
         effect = statistics.paired_over_seeds(
@@ -101,7 +105,7 @@ class Finding:
 
     @property
     def mark(self) -> str:
-        """What tables append to the verdict; see `HOLM`."""
+        """A dagger to put after the verdict if it survives Holm's correction, else empty."""
         return "†" if self.survives else ""
 
     @property
@@ -112,7 +116,11 @@ class Finding:
 
     @property
     def conditions(self) -> str:
-        """One or more sentences on the size and the test data of the verdict, and its caveats."""
+        """The footnote of the verdict: how large the test was, followed by its `caveats`.
+
+        It gives the numbers of parameters, steps, seeds and clips. If the claim has no result, it
+        gives the reason.
+        """
         if self.effect is None:
             return f"No result: {self.why}."
         size = [f"{self.parameters:,} parameters"] if self.parameters else []
@@ -130,7 +138,7 @@ class Finding:
 
     @property
     def caveats(self) -> list[str]:
-        """What limits the verdict besides its size, as sentences without their full stops."""
+        """Warnings about the verdict, such as too few clips, as sentences without full stops."""
         sentences = []
         if self.verdict == NEGLIGIBLE:
             sentences.append(f"The margin is {self.claim.margin:g} {self.metric.unit}".rstrip())
@@ -273,7 +281,11 @@ def _gmacs(claim: Claim, corpora: Sequence[str], index: Index) -> tuple[float, f
 
 
 def _any_drifts(params: Params, cells: Iterable[Cell]) -> bool:
-    """Whether a network that diverges on long clips was tested on longer ones than it trained on."""
+    """Whether any of these networks may have diverged during its test.
+
+    That is so if its result notes that it diverges on long clips, and the test's passes are longer
+    than its training clips.
+    """
     for cell in cells:
         if any("diverges on long clips" in note for note in cell.notes):
             trained = controls.settings(params, cell.method).get("training.clip_length", 0)

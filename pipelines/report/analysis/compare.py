@@ -144,7 +144,7 @@ def _check(
 def _over_seeds(
     names: Sequence[str], cell_index: Mapping[tuple[str, str, str], Cell], pair: tables.Pair
 ) -> dict[str, Spread]:
-    """The spread of each metric on a pair over these experiments, which differ only in their seed."""
+    """The spread of each metric on a pair over experiments that differ only in their seed."""
     cells = [cell_index.get((name, pair.corpus, pair.degradation)) for name in names]
     return statistics.over_seeds(filter(None, cells), pair.protocol)
 
@@ -320,7 +320,10 @@ _STYLES = {"better": "green", "worse": "red", "not distinguishable": "dim"}
 
 
 def _text(metric: tables.Heading, value: Value, notes: list[str]) -> Text:
-    """A value above its difference, interval and verdict. A missing one adds a footnote to `notes`."""
+    """Format a table cell: the value, with its difference, interval and verdict below it.
+
+    A missing value is shown as a dash, and its reason is appended to the footnotes `notes`.
+    """
     if value.value is None:
         (number,) = tables.footnotes([f"{metric.label}: {value.why}"], notes)
         return Text(f"– [{number}]")

@@ -46,9 +46,11 @@ class CostRow:
 
 @dataclass(frozen=True)
 class Prior:
-    """A prior computed on a test pair, and the experiments that it guides.
+    """The report's description of a prior, with the experiments that are trained with it.
 
-    If a classical method computed it, `stand_in_for` names the network that it replaces.
+    `pair` names the frames that it is computed on, such as `lr/reds/bi_x4`, and `model` describes
+    what computes it. If that is a classical method, `stand_in_for` names the network that it
+    replaces, such as RAFT.
     """
 
     kind: str
@@ -150,9 +152,11 @@ def real_time(rows: Sequence[CostRow]) -> list[str]:
 
 
 def elsewhere(params: Params, methods: Sequence[str], cells: Sequence[Cell]) -> list[Elsewhere]:
-    """Return the best-known published figures of the methods that have no comparable result here.
+    """Return published figures for the methods that have no result comparable with their paper.
 
-    A method is left out if it was tested on the test set of those figures.
+    Each method gets its best-known figures, from `published.headline`, and the reason why they are
+    not comparable. A method is left out if it was tested on the test set of those figures, since
+    the tables then show them beside its scores.
     """
     rows = []
     for method in methods:
@@ -204,10 +208,11 @@ def duration(seconds: float | None) -> str:
 
 
 def behind(params: Params, cells: Iterable[Cell]) -> Params:
-    """Return `params` with only the experiments, starts, priors and degradations of these results.
+    """Return a copy of `params` that is reduced to what these results were made with.
 
-    Initial checkpoints count at any depth, with the priors that they were trained on. The copy is
-    for describing a run, and is not validated.
+    It keeps only the experiments, starts, priors and tested degradations that the results used.
+    This includes their initial checkpoints at any depth, and the priors that those were trained
+    with. The copy serves to describe what was run, and is not validated.
     """
     tested = {(cell.method, cell.corpus, cell.degradation) for cell in cells if cell.applicable}
     networks: set[str] = set()

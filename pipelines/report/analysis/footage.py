@@ -24,9 +24,10 @@ METRIC = "psnr"
 
 @dataclass(frozen=True)
 class Clip:
-    """The size and estimated degradation of a clip.
+    """The size and estimated degradation of a user's clip, or of the degraded test clips.
 
-    `distance` is how far the degradation of the test clips is from this clip's.
+    The fields are those of `params.Diagnosed`. For a user's clip, `distance` is how far the
+    degradation of the test clips is from its own; `DISTANCE` explains the unit.
     """
 
     name: str
@@ -178,7 +179,10 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
 
 
 def _test_clips(pair: tables.Pair, cells: Sequence[Cell], reached: Severity | None) -> Clip | None:
-    """Describe a pair's degraded test clips like one of the user's; None if that is not known."""
+    """Describe a pair's degraded test clips as a `Clip`; None if their size or severity is unknown.
+
+    `reached` is how strongly they are degraded, from `reproduced`.
+    """
     size = next((cell.lr for cell in cells if cell.lr), None)
     if reached is None or size is None:
         return None
@@ -256,7 +260,7 @@ def _largest(clips: Iterable[Clip | Diagnosed]) -> tuple[int, int]:
 
 
 def _clip(name: str, diagnosed: Diagnosed, reached: Severity | None) -> Clip:
-    """Describe a user's clip, with its distance from the degradation that the test clips reached."""
+    """Describe a user's clip. `reached` is the severity of the test clips, for its `distance`."""
     distance = None
     if reached and diagnosed.blur is not None and diagnosed.noise is not None:
         distance = Severity(diagnosed.blur, diagnosed.noise, diagnosed.crf).distance(reached)

@@ -18,7 +18,10 @@ Row = tuple[str, str, str, str, str]
 
 
 def rows(params: Params, cells: Iterable[Cell]) -> list[Row]:
-    """The `COLUMNS` of each outdated result whose method and pair params.yaml names."""
+    """Return a table row under `COLUMNS` for each outdated result.
+
+    Results are skipped if params.yaml does not test their method, corpus or degradation.
+    """
     return [
         (
             cell.method,

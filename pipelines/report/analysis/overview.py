@@ -19,7 +19,9 @@ from pipelines.support.spreadsheets import as_text
 class Overview:
     """A table of a test pair under one protocol: one row per method, one column per metric.
 
-    Differences are from the method `reference`.
+    Differences are from the method `reference`, which is None if there is nothing to compare.
+    `notes` are the footnotes. `seeds` has each experiment that was repeated with several seeds,
+    with the spread of each metric over them.
     """
 
     pair: Pair
@@ -207,6 +209,7 @@ def _score_rows(
 
 
 def _common_columns(cell: Cell) -> dict[str, object]:
+    """The columns of the `long` table that are the same in all rows of one result."""
     about = {
         "method": cell.method,
         "corpus": cell.corpus,

@@ -31,7 +31,10 @@ _EFFECTS = {
 
 @dataclass(frozen=True)
 class Item:
-    """An item of a nested list: a step, or a choice with its options, or an option with its steps."""
+    """An item of the nested list that describes a degradation.
+
+    It is a step, a choice whose `parts` are its options, or an option whose `parts` are its steps.
+    """
 
     text: str
     parts: tuple[Item, ...] = ()

@@ -14,10 +14,12 @@ from pipelines.support.errors import VSRError
 
 
 def by_pair(params: Params, suite: str, cells: Sequence[Cell]) -> dict[str, list[Cell]]:
-    """A suite's results with whole frames, by `corpus/degradation`, in the order of its methods.
+    """Group a suite's results by `corpus/degradation`, each group in the order of its methods.
+
+    Results that are not applicable, or that cover only a part of the frames, are left out.
 
     Raises:
-        VSRError: there is no such suite, or it has no such results.
+        VSRError: there is no such suite, or none of its results is left.
     """
     definition = entry("suite", params.suites, suite)
     index = tables.find(cell for cell in cells if cell.applicable and not cell.partial)
@@ -35,7 +37,11 @@ def by_pair(params: Params, suite: str, cells: Sequence[Cell]) -> dict[str, list
 
 
 def frames(root: Path, cell: Cell) -> Store:
-    """The store of the frames that a result scored. Raises `VSRError` if they are not here."""
+    """Open the store with a result's restored clips, in the workspace `root`.
+
+    Raises:
+        VSRError: the clips are missing, were not kept, or are not those that were scored.
+    """
     store = Store(root / cell.store)
     if DEFERRED in store.about:
         raise VSRError(

@@ -20,7 +20,7 @@ FEWEST = 3
 """Minimum number of clips for a difference to be significant."""
 
 MOST = 1000
-"""The largest number of clips that is worth suggesting."""
+"""The highest number of test clips that `clips_to_decide` suggests."""
 
 Verdict = Literal["better", "worse", "not distinguishable"]
 
@@ -136,10 +136,14 @@ def _half_width(count: int, level: float = LEVEL) -> float:
 
 
 def clips_to_decide(difference: Difference, margin: float) -> int | None:
-    """Estimate how many clips would show whether a result of `paired` is within ±`margin`.
+    """Estimate how many clips would show whether a difference is within ±`margin`.
 
-    It assumes that the mean and the deviation over clips stay as they are. The result is None for a
-    single clip, and if more than `MOST` clips are needed.
+    That is the number at which its confidence interval lies wholly inside or wholly outside the
+    margin. The estimate assumes that the mean and the deviation over clips stay as they are.
+    `difference` must come from `paired`.
+
+    The result is None if the difference is over a single clip, or if more than `MOST` clips are
+    needed.
     """
     if difference.high is None:
         return None
@@ -210,9 +214,10 @@ def replicates(params: Params) -> dict[str, tuple[str, ...]]:
 
 
 def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:
-    """The spread over seeds of each metric on a test pair that all seeds have a mean of.
+    """Return the mean and deviation over seeds of each metric on one test pair.
 
-    A seed may lack a mean because it ruined a clip. The other seeds would then flatter the method.
+    A metric is left out unless every seed has a mean of it. A seed may lack a mean because it
+    ruined a clip, and the other seeds alone would then flatter the method.
 
     Args:
         cells: results of `replicates` on one pair; those without scores by the protocol are

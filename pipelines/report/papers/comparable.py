@@ -198,9 +198,9 @@ def _trained_on(cell: Cell) -> str | None:
 
 
 def other_profile(cell: Cell, methods: Methods) -> str | None:
-    """Return a phrase such as "profile small, not published" if a result's profile differs.
+    """Say how a result's profile differs from its paper's: "profile small, not published".
 
-    It is None for the published profile, and for pretrained weights, which have no profile.
+    It is None if they agree, if the result names no profile, or if it has pretrained weights.
     """
     if cell.weights or cell.profile is None:
         return None

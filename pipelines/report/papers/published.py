@@ -201,7 +201,7 @@ DOUBTS = ("misprint", "conflict", "assumed", "inferred", "unstated")
 
 
 def _check(figure: Published) -> None:
-    """Raise `ValueError` if a figure has an unknown name, an impossible value or an invalid doubt."""
+    """Raise `ValueError` if a figure has an unknown name, or an invalid value or `doubt`."""
     for kind, name, known in (
         ("source", figure.source, SOURCES),
         ("metric", figure.metric, QUANTITIES),
@@ -224,7 +224,9 @@ def _check(figure: Published) -> None:
 def beside(
     method: str, corpus: str, degradation: str, protocol: str, metric: str
 ) -> list[Published]:
-    """Return the published means to show beside a measured one, without duplicates from a paper.
+    """Return the published means that match a measured one, to show beside it.
+
+    If a paper prints the same value in several tables, only the first is returned.
 
     Args:
         method: the name of the network (`Cell.network`).

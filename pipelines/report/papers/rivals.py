@@ -21,7 +21,10 @@ _TILES = {"vrt": {"size": [40, 128], "overlap": [2, 20]}}
 
 
 def differences(params: Params, cell: Cell) -> list[str]:
-    """How the weights, windows and tiles of a rival's current result differ from its paper's."""
+    """List how a result's weights, passes and tiles differ from the test in the network's paper.
+
+    The list is empty if they agree. The result's network must be a key of `CHECKPOINTS`.
+    """
     file = CHECKPOINTS[cell.network].get(test_set(cell.corpus) or "")
     reasons = []
     if PurePosixPath(cell.weights or "").name != file or cell.degradation != "bi_x4":

@@ -113,7 +113,10 @@ def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | N
 
 
 def of_results(params: Params, cells: Iterable[Cell]) -> list[Verdict]:
-    """Judge the results that params.yaml names against published figures, in its method order."""
+    """Compare results with their published figures, in the order of the methods in params.yaml.
+
+    Results are skipped if params.yaml does not test their method, corpus or degradation.
+    """
     named = [
         cell
         for cell in cells
@@ -128,7 +131,10 @@ def of_results(params: Params, cells: Iterable[Cell]) -> list[Verdict]:
 
 
 def of_result(params: Params, cell: Cell) -> list[Verdict]:
-    """Return one verdict per published figure of a result, preferring a comparable protocol."""
+    """Compare a result with its published figures, and return one verdict per figure.
+
+    If several of its protocols match a figure, one that is comparable with the paper is preferred.
+    """
     by_figure: dict[tuple[str, Figure], Verdict] = {}
     for protocol in sorted(cell.protocols, key=lambda name: name != cell.lead_protocol):
         for metric in sorted(cell.protocols[protocol].metrics):
@@ -162,7 +168,10 @@ def _figures(cell: Cell, protocol: str, metric: str) -> list[Figure]:
 
 
 def _on_the_other_channel(cell: Cell) -> list[Verdict]:
-    """Return "not comparable" verdicts if a result is on RGB and its figures on Y, or reversed."""
+    """Return "not comparable" verdicts for the figures that are on another channel than a result.
+
+    That is Y if the result's lead protocol scores RGB, and the reverse.
+    """
     if not cell.applicable or cell.lead_protocol is None:
         return []
     ours = protocols.get(cell.lead_protocol).channel

@@ -135,10 +135,18 @@ def quality_against_cost(
     name: str,
     quality: str = "psnr",
 ) -> Markup | None:
-    """Plot each method's `quality` against one of `COSTS`, as SVG; None if fewer than two have both.
+    """Plot each method's score on a test pair against its cost, as SVG.
 
-    The metric is by the pair's protocol. The cost axis is logarithmic, so a method with zero cost is
-    drawn as a horizontal line.
+    The cost axis is logarithmic, so a method with zero cost is drawn as a horizontal line. The
+    result is None if fewer than two methods have both values, or if all costs are zero.
+
+    Args:
+        pair: the test pair, whose protocol selects the scores.
+        cells: the results on that pair.
+        styles: the methods' styles.
+        cost: a key of `COSTS`.
+        name: a prefix that makes the ids of this chart unique.
+        quality: the name of the metric.
     """
     style_of = {series.method: series for series in styles}
     metric = heading(quality)
@@ -253,7 +261,14 @@ def quality_over_frames(
 def validation(
     curves: Mapping[str, Points], styles: Sequence[Series], name: str, split: str = "validation"
 ) -> Markup | None:
-    """Plot the PSNR of trainings on a split's clips over their steps, as SVG; None without any."""
+    """Plot the PSNR during training against the step, as SVG; None if no method has such a curve.
+
+    Args:
+        curves: the logged values of each method's training, by step.
+        styles: the methods' styles.
+        name: a prefix that makes the ids of this chart unique.
+        split: the split of the clips on which the PSNR was measured.
+    """
     key = f"{split}/psnr"
     lines = []
     for series in styles:
@@ -369,7 +384,11 @@ def _width(name: str) -> float:
 
 
 def spread(places: Sequence[float], gap: float) -> list[float]:
-    """Move label positions at least `gap` apart, keeping their order and none above 1."""
+    """Move labels apart vertically, so that they do not overlap; return their new positions.
+
+    `places` and `gap` are shares of the axes' height. The labels keep their order, end up at least
+    `gap` apart, and stay at or below 1.
+    """
     order = sorted(range(len(places)), key=lambda index: places[index])
     moved = list(places)
     for below, index in zip(order, order[1:], strict=False):
@@ -382,9 +401,9 @@ def spread(places: Sequence[float], gap: float) -> list[float]:
 
 
 def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float, Series]]) -> None:
-    """Label each point with its method on a free side; points without one get no label.
+    """Write each method's name beside its point, on a side where it covers no point or label.
 
-    The highest points, which are the best, choose first.
+    A point without such a side gets no label. The best methods, at the top, are labelled first.
     """
     axes.autoscale_view()
     points = sorted(points, key=lambda point: point[1], reverse=not axes.yaxis_inverted())

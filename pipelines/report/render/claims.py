@@ -20,13 +20,16 @@ _DAGGER = r"\dag{}"
 
 
 def footnotes(found: Sequence[Finding]) -> dict[str, int]:
-    """Number the distinct `conditions` of the findings from 1."""
+    """Map the text of each footnote to its number, from 1.
+
+    The texts are the findings' `conditions`. Findings with the same conditions share a footnote.
+    """
     distinct = dict.fromkeys(finding.conditions for finding in found)
     return {text: number for number, text in enumerate(distinct, 1)}
 
 
 def legend(found: Sequence[Finding]) -> list[str]:
-    """The line that explains `Finding.mark`, if a finding has it."""
+    """A list with the line that explains the dagger of `Finding.mark`; empty if none has it."""
     for finding in found:
         if finding.survives:
             return [f"{finding.mark} {claims.HOLM}"]

@@ -43,7 +43,8 @@ def _characters_of(font: FT2Font, characters: set[str]) -> set[str]:
 def _installed() -> list[tuple[str, FT2Font]]:
     """The path and the font of each installed font that matplotlib can scale, regular ones first.
 
-    The system is asked anew, because matplotlib's cached list lacks fonts that were installed later.
+    The system is asked anew, because matplotlib's cached list lacks fonts that were installed
+    later.
     """
     found = []
     for path in font_manager.findSystemFonts():

@@ -220,7 +220,10 @@ def _degradations(outlines: Mapping[str, Sequence[Item]]) -> str:
 
 
 def _list_item(item: Item, marker: str) -> list[str]:
-    """The lines of an item and its parts. `marker` is the item's indentation and bullet or number."""
+    """The Markdown lines of a list item and its nested parts.
+
+    `marker` is the item's indentation, followed by its bullet or number.
+    """
     lines = [marker + escape(item.text)]
     for part in item.parts:
         lines += _list_item(part, " " * len(marker) + "- ")

@@ -45,12 +45,13 @@ _CURVES = "curves.json"
 
 
 def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list[Cell]:
-    """Write `report/` atomically in the workspace `root`, from its results.
+    """Write the folder `report/` of the workspace `root`, atomically.
 
-    `cells` come from `freshness.load_results`. Without them, all of `results/` counts as current.
+    `cells` are the results from `freshness.load_results`, which marks the outdated ones. Without
+    them, everything in `results/` is read and counts as current.
 
     Returns:
-        All results.
+        All results, including outdated ones, with a note on any test clips that were trained on.
 
     Raises:
         VSRError: a result is damaged.
@@ -106,7 +107,11 @@ class Chart:
 
 @dataclass(frozen=True)
 class Section:
-    """Everything that the page shows for one test pair."""
+    """Everything that the page shows for one test pair.
+
+    `anchor` is the prefix of its HTML ids. `missing` lists the methods without a result on the
+    pair. `frames` are the charts of PSNR per frame, one for each of a few clips.
+    """
 
     anchor: str
     pair: tables.Pair
@@ -131,13 +136,22 @@ def write(
     studies: Sequence[preferences.Study] = (),
     trainings: Mapping[str, Points] | None = None,
 ) -> None:
-    """Write all files of the report into `out`, from the results that params.yaml names.
+    """Write all files of the report into the folder `out`. The same inputs give the same bytes.
 
-    The files are index.html, report.md, results.csv, `latex/`, `charts/` and those for DVC. Claims
-    add claims.csv, claims.tex and claims.svg. Outdated results are listed apart, and in outdated.csv.
-    Missing and inapplicable results are shown as such; results that params.yaml no longer names are
-    ignored. The same inputs give the same bytes. The page begins with the `preview`, whose frames
-    are the only other files that it refers to. `trainings` has the curves by method.
+    The files are index.html, report.md, results.csv, `latex/`, `charts/` and `dvc/`. Claims add
+    claims.csv, claims.tex and claims.svg. Outdated results are left out of the tables, and are
+    listed in a section of their own and in outdated.csv. Missing and inapplicable results are shown
+    as such.
+
+    Args:
+        params: params.yaml. Results whose method or pair it does not test are ignored.
+        results: all results, with the outdated ones marked.
+        out: the folder to write into.
+        versions: the versions of the software, by name.
+        preview: the player at the top of the page. Its frames are the only files that the page
+            does not embed.
+        studies: the results of viewer studies.
+        trainings: the curves of each method's training.
 
     Raises:
         VSRError: the images of a result are damaged, or a suite names an unknown metric.
@@ -332,14 +346,17 @@ def _drawn(candidates: Iterable[Chart]) -> list[Chart]:
 
 
 def _filter_keys(pair: tables.Pair) -> dict[str, str]:
-    """What the page's filters know a test pair's chart by; see `Chart.of`."""
+    """The `Chart.of` of a test pair's chart, by which the page's filters show or hide it."""
     return {"corpus": pair.corpus, "degradation": pair.degradation}
 
 
 def _cost_charts(
     tested: Tested, styles: Sequence[charts.Series], leading: Mapping[tables.Pair, tables.Heading]
 ) -> list[list[Chart]]:
-    """The `leading` metric against each cost: a list of charts per cost, one chart per test pair."""
+    """Chart quality against cost: one list per kind of cost, with one chart per test pair.
+
+    `leading` gives the metric of each pair. Pairs that it lacks get no chart.
+    """
     groups = []
     for cost, label in ("seconds", "latency"), ("delay", "delay"), ("parameters", "parameters"):
         group = []

@@ -56,9 +56,11 @@ class Tile:
 class Viewer:
     """One region of a clip's middle frame, as LR, restored by each method, and as ground truth.
 
-    `size` is the (width, height) of the region, and `lens` the (left, top, side) of the movable
-    lens in it, in pixels. `whole` is a thumbnail of the ground truth. `profiles` are x-t slices,
-    `invented` hallucination maps, and `videos` the methods' videos.
+    `tiles` are those images. `size` is the (width, height) of the region, and `lens` the (left,
+    top, side) of the movable lens in it, in pixels. `whole` is a thumbnail of the region in the
+    ground truth. `profiles` are x-t slices, `invented` hallucination maps, and `videos` the
+    methods' videos. `without_video` names the methods whose videos did not fit the page's size
+    limit.
     """
 
     clip: str
@@ -274,9 +276,10 @@ def overlay(frame: Picture, doubt: Picture) -> Picture:
 
 
 def around(start: int, side: int, whole: int, most: int) -> slice:
-    """Return a slice of at most `most` pixels of `range(whole)`, roughly centred on a window.
+    """Choose the part of a frame to show, along one axis, so that it surrounds the lens.
 
-    The window is `side` pixels long and begins at `start`.
+    The axis has `whole` pixels. The lens begins at `start` and is `side` pixels long. The result is
+    a slice of at most `most` pixels, which is roughly centred on the lens.
     """
     if whole <= most:
         return slice(0, whole)

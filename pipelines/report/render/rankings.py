@@ -33,7 +33,10 @@ def terminal(
     width: int,
     degradations: Mapping[str, Sequence[Step]] = MappingProxyType({}),
 ) -> Group | Text:
-    """Render rankings by one metric as a table, with its names above it and its words below.
+    """Render rankings by one metric as a table for a terminal.
+
+    Above the table, the names of methods and degradations are explained. Below it is a legend for
+    words such as "maybe equal".
 
     Args:
         found: the rankings, one per test pair.
@@ -61,7 +64,10 @@ def terminal(
 
 
 def _places(ranking: Answer) -> list[tuple[str, Contender]]:
-    """The best method, the runner-up and the recommended one, each once and after its place."""
+    """The best, the second-best and the recommended method, each once, as (word, method).
+
+    The word is `BEST`, `MAYBE_EQUAL`, `WORSE` or `RECOMMENDED`.
+    """
     places = [(BEST, ranking.best)]
     if ranking.second is not ranking.recommended:
         place = MAYBE_EQUAL if ranking.second.method in ranking.level else WORSE
@@ -176,7 +182,7 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
 
 
 def _remarks(found: Sequence[Answer]) -> list[str]:
-    """The caveats of the methods in the table, and the first question that more clips would decide."""
+    """The sentences below the table: the methods' caveats, and the first `Answer.undecided`."""
     remarks = []
     for ranking in found:
         for _, contender in _places(ranking):

@@ -1,4 +1,4 @@
-"""The usual figure of a paper: a frame with a box, and each method's crop with its name and score."""
+"""Draws a paper's visual comparison: a frame with a box, and each method's crop of that box."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ _STYLE = {
 
 @dataclass(frozen=True)
 class _Panel:
-    """A whole frame (H, W, 3) and the two parts of its label, each on lines of its own."""
+    """A whole frame (H, W, 3) with its label, in which `detail` stands below `name`."""
 
     image: pictures.Picture
     name: str
@@ -143,7 +143,7 @@ def _label(panel: _Panel, column_width: float) -> list[str]:
 
 
 def _wrap(text: str, width: float) -> list[str]:
-    """Break a text into lines of at most `width` inches, after `_`, `-` or a space where possible."""
+    """Break a text into lines of at most `width` inches, preferably after `_`, `-` or a space."""
     lines = []
     while text:
         end = len(text)

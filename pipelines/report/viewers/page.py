@@ -30,7 +30,10 @@ def write(
     frames: int,
     trials: int,
 ) -> tuple[Path, Path]:
-    """Write `viewers/<suite>/` and its key; return the page and the key.
+    """Write the voting page of a suite into `viewers/<suite>/`; return its path and its key's.
+
+    The key is a file in `votes/keys/` that says which method made each video. The page itself knows
+    the videos only by codes, so that the comparison is blind.
 
     Args:
         cells: the current results.

@@ -35,7 +35,15 @@ METHOD = (
 
 @dataclass(frozen=True)
 class Study:
-    """The result of a suite's votes. `rates` and `scores` are by method, `agreement` by metric."""
+    """The result of the viewers' votes on a suite.
+
+    Attributes:
+        suite: the suite's name.
+        summary: sentences that count the votes, viewers and clips, and say which were left out.
+        rates: by method, the share of its comparisons that it won.
+        scores: by method, its Bradley–Terry score; empty unless the votes link all methods.
+        agreement: by metric, the share of the votes in which it prefers the same video.
+    """
 
     suite: str
     summary: str
@@ -90,7 +98,7 @@ def studies(root: Path, params: Params, cells: Sequence[Cell]) -> list[Study]:
 
     @cache
     def result_of(seen: Stimulus) -> Cell | None:
-        # A method that params.yaml no longer has may have been renamed to any other.
+        # If params.yaml lacks the method, it may have been renamed, so all methods are tried.
         names = [seen.method] if seen.method in params.tested else params.tested
         return next(
             (cell for cell in current_cells if cell.method in names and shows(cell, seen)), None

@@ -26,7 +26,7 @@ from pipelines.report.analysis.statistics import LEVEL
 _TAIL = (1 - LEVEL) / 2
 
 _LOGIT_TO_PROBIT = 16 * np.sqrt(3) / (15 * np.pi)
-"""The factor c for which the logistic function of x is close to the normal distribution's of c x."""
+"""The factor c for which logistic(x) is close to Φ(c x), the normal distribution function."""
 
 
 class Estimate(NamedTuple):
@@ -38,10 +38,12 @@ class Estimate(NamedTuple):
 
 
 def scores(votes: pd.DataFrame) -> dict[str, Estimate]:
-    """Each method's score in log-odds, with a mean of 0; empty unless votes link all methods.
+    """Estimate each method's Bradley–Terry score, in log-odds and with a mean of 0.
 
-    The intervals are those of the profile likelihood, with `_worth_of_a_vote` as each vote's weight.
-    Their far end is moved out by `_attenuation`.
+    The result is empty unless every method is linked to every other by a chain of comparisons.
+
+    The intervals come from the profile likelihood, in which each vote has the weight
+    `_worth_of_a_vote`. An end that points away from 0 is then multiplied by `_attenuation`.
 
     Args:
         votes: one row per vote, with the columns `viewer`, `clip`, `winner` and `loser`.
@@ -151,9 +153,9 @@ def _attenuation(votes: pd.DataFrame, signs: np.ndarray, values: np.ndarray) -> 
     """The factor, at least 1, by which the methods' mean strengths exceed their pooled scores.
 
     If a method's strength varies between viewers and clips, its pooled votes are closer to a draw
-    than those of an average viewer on an average clip (Zeger, Liang and Albert, Biometrics 44, 1988).
-    The variation is estimated by the method of moments, from how alike the residuals of one viewer,
-    or of one clip, are.
+    than those of an average viewer on an average clip (Zeger, Liang and Albert, Biometrics 44,
+    1988). The variation is estimated by the method of moments, from how alike the residuals of one
+    viewer, or of one clip, are.
 
     Args:
         signs: (votes, methods), +1 for a vote's winner and -1 for its loser.

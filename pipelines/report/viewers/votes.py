@@ -25,7 +25,11 @@ _LARGEST = 10_000_000
 
 
 class Stimulus(Record):
-    """A restored clip in a suite's study. `sha256` is that of its frames, `store` DVC's of all."""
+    """A video that viewers are shown: one clip of a suite, as one method restored it.
+
+    `sha256` is the checksum of the clip's frames. `store` is DVC's digest of the store with all
+    restored clips of that result. They show later whether a vote was cast on the current frames.
+    """
 
     suite: str
     method: str
@@ -37,7 +41,10 @@ class Stimulus(Record):
 
     @property
     def code(self) -> str:
-        """Its name in the page and the votes. The letter keeps spreadsheets from making it a number."""
+        """The video's name in the page and the votes, which does not reveal the method.
+
+        It begins with a letter, so that spreadsheets do not read it as a number.
+        """
         return f"s{digests.of_text(self.model_dump_json(exclude={'store'}))[:15]}"
 
 
@@ -54,7 +61,11 @@ _KEY = TypeAdapter(list[Stimulus])
 
 
 def write_key(root: Path, study: str, stimuli: list[Stimulus]) -> Path:
-    """Save what a page shows, and return the file. The keys of earlier pages stay."""
+    """Save the key that maps a page's codes to its videos, and return the file's path.
+
+    `study` is the file's name without its suffix. The keys of earlier pages stay, so that their
+    votes can still be read.
+    """
     file = root / VOTES / "keys" / f"{study}.json"
     file.parent.mkdir(parents=True, exist_ok=True)
     atomic.write(file, _KEY.dump_json(stimuli, indent=1) + b"\n")
@@ -83,7 +94,7 @@ def read(root: Path) -> list[Vote]:
 
 
 def unread(root: Path) -> list[str]:
-    """The files in `votes/` that `read` skips because of their type, as paths from the workspace."""
+    """The files in `votes/` that `read` skips because of their type, relative to the workspace."""
     return [file.relative_to(root).as_posix() for file, content in _files(root) if content is None]
 
 
@@ -141,7 +152,7 @@ def _archived_files(archive: Path) -> Iterator[tuple[Path, bytes | None]]:
 
 
 def _holds_votes(file: Path) -> bool:
-    """Whether a file's name is that of a text file.
+    """Whether a file is read for votes, which it is if it ends in .csv, .tsv or .txt.
 
     Raises:
         VSRError: it is a workbook, which very likely holds votes but cannot be read.
@@ -169,7 +180,10 @@ def _rows(content: bytes) -> Iterator[tuple[int, list[str]]]:
 def _parse(
     file: Path, content: bytes, stimuli: Mapping[str, Stimulus]
 ) -> Iterator[tuple[str, Vote]]:
-    """Yield each vote of a file, after its file and line as the beginning of a message."""
+    """Yield (place, vote) for each vote in a file. The place names the file and line for errors.
+
+    `stimuli` are the known videos by their `code`.
+    """
     rows = _rows(content)
     _, header = next(rows, (0, []))
     if not {*COLUMNS} <= {*header}:

@@ -107,7 +107,9 @@ class Beside:
 class Entry:
     """One metric value in a table, with its mark as best or second best.
 
-    A missing value is None, and the footnotes `notes` say why. They also warn of mixed versions.
+    A missing value is None. `notes` are the numbers of its footnotes. They say why the value is
+    missing, or warn that the column was scored by several versions of a tool. `difference` is from
+    the table's reference method, if it has one.
     """
 
     metric: Heading
@@ -136,10 +138,12 @@ class Place:
 
 @dataclass(frozen=True)
 class Row:
-    """A table row: a method or clip with its values.
+    """A table row: a method or clip, with one `Place` of values per column group.
 
-    `notes` are footnotes on the whole row, and `tag` is a warning shown beside the name. A
-    `partial` row was scored on only part of the frames; `caveats` are those of its results.
+    `detail` is a second line for the name, such as the training data. `notes` are the numbers of
+    footnotes on the whole row. `tag` is a warning to show beside the name. A `partial` row was
+    scored on only part of the frames. `caveats` are the warnings of its results, such as
+    `results.LOSSY`.
     """
 
     name: str
@@ -250,7 +254,10 @@ class ClipTable:
 
 
 def named(said: Iterable[tuple[str, Iterable[str | None]]]) -> str:
-    """Group names by their remarks, from (name, remarks) pairs: `a, b (not run); c (too small)`."""
+    """List names together if they have the same remark: `a, b (not run); c (too small)`.
+
+    `said` holds each name with its remarks. Remarks that are None or empty are ignored.
+    """
     names: dict[str, list[str]] = {}
     for name, texts in said:
         for text in dict.fromkeys(filter(None, texts)):

@@ -33,10 +33,11 @@ def rank(values: Sequence[float | None], metric: Heading) -> list[Mark]:
 def rank_scores(
     scores: Sequence[ClipScores | None], metrics: Sequence[Heading], unranked: Container[int] = ()
 ) -> list[tuple[Entry, ...]]:
-    """Rank competing scores; returns for each a tuple of entries, one per metric.
+    """Turn the scores of competing methods into table entries, and mark the two best per metric.
 
-    A score that is None gets an empty tuple. Those at the indices `unranked` are shown, but do not
-    compete; see `partial_among`.
+    The result has one tuple for each item of `scores`, with one entry per metric. The tuple is
+    empty where the item is None. The items at the indices `unranked` get entries but no marks; see
+    `partial_among`.
     """
     entries: list[list[Entry]] = [[] for _ in scores]
     for metric in metrics:

@@ -16,7 +16,10 @@ PARTIAL = "scored on a part of the frames, and so not ranked"
 
 
 def footnotes(texts: Iterable[str], notes: list[str]) -> tuple[int, ...]:
-    """The footnote numbers of `texts`. New texts are appended to `notes`."""
+    """Return the footnote numbers of `texts`, sorted and counted from 1.
+
+    `notes` holds the table's footnotes so far. Texts that it lacks are appended to it.
+    """
     numbers = []
     for text in texts:
         if text not in notes:
@@ -91,12 +94,15 @@ def beside(
 
 
 def caveats_of(cell: Cell) -> list[str]:
-    """Return the caveats of an external tool's result: partial, lossy or misaligned."""
+    """Return the warnings about a result, such as that it is partial, lossy or misaligned."""
     return [PARTIAL] * cell.partial + list(cell.caveats)
 
 
 def deviations(params: Params, cells: Iterable[Cell | None]) -> str:
-    """Describe how the profile and prior of a method's results differ from those of its paper."""
+    """Describe how the profile and prior of a method's results differ from those of its paper.
+
+    An example is `profile small; flow by dis, not by RAFT`. It is empty if they do not differ.
+    """
     profiles, priors = set(), set()
     for cell in filter(None, cells):
         if other_profile(cell, params.methods):

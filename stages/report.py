@@ -38,10 +38,14 @@ def report(arguments: Namespace) -> None:
     tracked.report(ROOT / "report", marked, loaded)
     cells = results.current(marked)
     findings = claims.findings(loaded, cells)
-    stale = {cell.method for cell in marked if cell.outdated}
+    outdated_methods = {cell.method for cell in marked if cell.outdated}
     tracked_claims.log(
         findings,
-        [key for key, claim in loaded.claims.items() if stale.intersection(claim.experiments)],
+        [
+            key
+            for key, claim in loaded.claims.items()
+            if outdated_methods.intersection(claim.experiments)
+        ],
     )
     report_state.note(ROOT, read, runs)
     if warning := outdated.count(outdated.rows(loaded, marked)):

@@ -103,7 +103,7 @@ def repro(
     ] = False,
     trial: Trial = False,
 ) -> None:
-    """Run all outdated stages, and print the best methods.
+    """Run all stale stages, and print the best methods.
 
     It works like `dvc repro`, but can run stages in parallel on one Ray cluster.
     """

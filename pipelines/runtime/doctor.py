@@ -68,7 +68,7 @@ def next_step() -> str:
             "how to use your own footage."
         )
     return (
-        "`vsr repro --dry` lists outdated stages, `vsr repro` runs them, `vsr report` shows the "
+        "`vsr repro --dry` lists stale stages, `vsr repro` runs them, `vsr report` shows the "
         "existing results."
     )
 

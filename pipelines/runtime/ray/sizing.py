@@ -101,7 +101,7 @@ class Workers:
 
         Workers that would not shorten a step of `batch` samples are left out too.
         """
-        return replace(self, count=_most_workers(batch, min(self.count, self.room())))
+        return replace(self, count=_useful_workers(batch, min(self.count, self.room())))
 
     def obtainable(self, batch: int, running: int = 0, reserved: int = 0) -> int:
         """How many workers a training could use now, including its `running` ones.
@@ -118,7 +118,7 @@ class Workers:
         more = (
             int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
         )
-        return _most_workers(batch, min(self.count, self.room(), running + more))
+        return _useful_workers(batch, min(self.count, self.room(), running + more))
 
 
 def _alive() -> list[dict[str, float]]:
@@ -126,7 +126,7 @@ def _alive() -> list[dict[str, float]]:
     return [node["Resources"] for node in ray.nodes() if node["Alive"]]
 
 
-def _most_workers(batch: int, most: int) -> int:
+def _useful_workers(batch: int, most: int) -> int:
     """The fewest workers, at least one, that compute a batch as fast as `most` workers would.
 
     A step lasts as long as the largest share of the batch.
@@ -169,7 +169,7 @@ def gpu_count() -> int:
 
 def _count(batch: int) -> int:
     """The number of workers of a training. Each needs at least one sample of the batch."""
-    return min(batch, settings.TRAIN_WORKERS.get() or _most_workers(batch, gpu_count()))
+    return min(batch, settings.TRAIN_WORKERS.get() or _useful_workers(batch, gpu_count()))
 
 
 def pool_size(jobs: int, gpu_share: float) -> int:

@@ -94,7 +94,7 @@ def repro(
     push: bool = False,
     skip_missing: bool = False,
 ) -> bool:
-    """Print the outdated stages and their estimated time, then run them.
+    """Print the stale stages and their estimated time, then run them.
 
     Holds the workspace lock unless `dry` is set.
 
@@ -333,7 +333,7 @@ def _select_stages(
     skip_missing: bool,
     dry: bool,
 ) -> _Selection:
-    """Find the outdated stages that the targets need, and with `pull` download those it can.
+    """Find the stale stages that the targets need, and with `pull` download those it can.
 
     DVC's objects, which use a lot of memory, are released before returning.
     """

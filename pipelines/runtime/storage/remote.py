@@ -50,7 +50,7 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
 
     Args:
         graph: the dependencies of every stage.
-        stages: outdated stages. Their other dependencies must be up to date.
+        stages: stale stages. Their other dependencies must be up to date.
         first: also download the run cache. Later calls use that copy.
 
     Returns:

@@ -150,7 +150,7 @@ def _begin(
 
 
 def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
-    """Run the outdated stages that the targets need, or all, with their output on standard error.
+    """Run the stale stages that the targets need, or all, with their output on standard error.
 
     `defaults` are environment variables that apply unless the user has set them.
     """

@@ -529,11 +529,16 @@ def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
                 "integer scale."
             )
         scales.add((scale, fit.time_factor(clip)))
-    if len(scales) > 1:
-        spatial_scales = sorted({scale for scale, _ in scales})
+    spatial_scales = sorted({scale for scale, _ in scales})
+    if len(spatial_scales) > 1:
         raise VSRError(
             f"the clips of {lr} have the scales {spatial_scales}: training needs a degradation "
             "with one integer scale."
+        )
+    if len(scales) > 1:
+        raise VSRError(
+            f"the clips of {lr} keep different shares of their frames: training needs a "
+            "degradation that lowers every frame rate by the same factor."
         )
     return scales.pop()
 

@@ -295,7 +295,7 @@ def test_doctor_fails_only_for_required_checks_and_prints_the_next_step(
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
     assert (
-        "\nNext: `vsr repro --dry` lists outdated stages" in vsr("doctor").out
+        "\nNext: `vsr repro --dry` lists stale stages" in vsr("doctor").out
     )  # only a checkout has `make demo`
     monkeypatch.setattr(doctor.checkout, "CODE", tmp_path)
     done = vsr("doctor")
@@ -303,7 +303,7 @@ def test_doctor_fails_only_for_required_checks_and_prints_the_next_step(
         "ok  a: x\n--  b: y\n\nNext: `make demo` compares"
     )
     (tmp_path / "results").mkdir()
-    assert "\nNext: `vsr repro --dry` lists outdated stages" in vsr("doctor").out
+    assert "\nNext: `vsr repro --dry` lists stale stages" in vsr("doctor").out
     monkeypatch.setattr(
         doctor, "examine", lambda: iter([Check("a", False, "x"), Check("b", True, "y")])
     )

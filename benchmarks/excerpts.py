@@ -27,12 +27,11 @@ import imageio_ffmpeg
 import psutil
 
 from benchmarks.support.splicing import NO_SHOT, Truth, splice
-from pipelines import video
-from pipelines.clips import media
-from pipelines.clips.corpora.clips import SourceClip, Video
+from pipelines.clips import media, video
+from pipelines.clips.corpora.source_clips import SourceClip, Video
+from pipelines.clips.excerpts import choice, survey
+from pipelines.clips.excerpts.record import Chosen
 from pipelines.clips.places import Folder
-from pipelines.excerpts import choice, survey
-from pipelines.excerpts.record import Chosen
 from pipelines.params import Excerpts
 
 FRAMES = 15

@@ -25,10 +25,10 @@ from benchmarks.support import restoring
 from benchmarks.support.timing import in_turns
 from pipelines.clips import media
 from pipelines.clips.levels import to_tensor
+from pipelines.clips.video import encode
 from pipelines.restoring.restore import Runner, windows
 from pipelines.restoring.speed import PLAIN, accelerate
 from pipelines.support.errors import VSRError
-from pipelines.video import encode
 
 
 def main(

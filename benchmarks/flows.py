@@ -18,13 +18,14 @@ import torch
 
 from models.common.resize import imresize
 from models.common.warp import flow_warp
-from pipelines import params, synthetic, weights
+from pipelines import params, weights
+from pipelines.clips import synthetic
 from pipelines.clips.readers import frame_files
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.metrics import luma
+from pipelines.clips.video.images import read_picture
+from pipelines.evaluation.metrics import luma
 from pipelines.priors import flows
 from pipelines.support.errors import VSRError
-from pipelines.video.images import read_picture
 
 FRAMES = 3
 SCALE = 4

@@ -11,11 +11,12 @@ import time
 from itertools import cycle
 from pathlib import Path
 
-from pipelines import params, results
+from pipelines import params
+from pipelines.evaluation import results
+from pipelines.evaluation.results import MEASURED
 from pipelines.params import Suite
 from pipelines.report.render import page
 from pipelines.report.render.versions import versions
-from pipelines.results import MEASURED
 
 METHODS, DEGRADATIONS = 30, 10
 REFERENCE = "bicubic"

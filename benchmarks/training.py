@@ -28,10 +28,10 @@ from models.common.threads import limit_threads
 from models.native import routine
 from pipelines import api, params
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
+from pipelines.clips.synthetic import collage
 from pipelines.params import Collage, Split, Training
 from pipelines.support import checkout
 from pipelines.support.machine.cpu import keep_freed_memory
-from pipelines.synthetic import collage
 from pipelines.training import loop
 from pipelines.training.objectives import objective
 from pipelines.training.optimisation.muon import Muon

@@ -1,5 +1,5 @@
-"""Everything between footage and results. Programs and notebooks use it through `import vsr`."""
+"""Everything between footage and results. Programs and notebooks use it through `import vsr`.
 
-from pipelines.compat import moved
-
-moved.install()
+The way from footage to the report is `params/`, `clips/`, `degradations/`, `priors/`, `training/`,
+`restoring/`, `evaluation/` and `report/`. docs/architecture.md describes the other packages.
+"""

@@ -15,6 +15,7 @@ import pandas as pd
 
 from pipelines import params
 from pipelines.clips.media import Reading, open_source
+from pipelines.clips.video.images import to_uint8
 from pipelines.degradations import recipes
 from pipelines.evaluation import flat_frames
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
@@ -32,7 +33,6 @@ from pipelines.tools.footage.journal import Comparison
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.options import FileOptions, Options
 from pipelines.tools.footage.restorer import Restorer
-from pipelines.video.images import to_uint8
 
 log = logging.getLogger(__name__)
 
@@ -265,7 +265,7 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Raises:
         VSRError: the workspace has no results, or one is damaged.
     """
-    from pipelines.results import on_same_frames
+    from pipelines.evaluation.results import on_same_frames
     from pipelines.runtime.reuse import freshness
 
     folder = (params.workspace() if workspace is None else Path(workspace)) / "results"

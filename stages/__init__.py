@@ -53,5 +53,3 @@ if sys.argv[0] == "-m":
     # Disabled until `common.main`: imports leave little garbage, and collecting it takes a fifth of
     # their time.
     gc.disable()
-
-import pipelines  # noqa: E402, F401 - its `moved.py` keeps released stage modules importable

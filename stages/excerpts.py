@@ -13,16 +13,16 @@ from uuid import uuid4
 
 from pipelines import params
 from pipelines.clips import readers
-from pipelines.clips.corpora.clips import Frames, SourceClip, Video
+from pipelines.clips.corpora.source_clips import Frames, SourceClip, Video
+from pipelines.clips.excerpts import choice, record, splits, store_record, survey
+from pipelines.clips.excerpts.record import Chosen
+from pipelines.clips.excerpts.survey import Outline, Piece, Survey
 from pipelines.clips.places import Folder
 from pipelines.clips.store import Store
-from pipelines.excerpts import choice, record, splits, summary, survey
-from pipelines.excerpts.record import Chosen
-from pipelines.excerpts.survey import Outline, Piece, Survey
 from pipelines.runtime import experiments, placement
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.ray.saved_results import SavedResults
-from pipelines.runtime.reuse import footage, held_out
+from pipelines.runtime.reuse import clip_sources, held_out
 from pipelines.runtime.workers import Job, Result, Sink, Worker, run_here
 from pipelines.support import settings
 from pipelines.support.console.notes import briefly, counted
@@ -156,8 +156,10 @@ def _identify(corpus: params.Footage, clips: Sequence[SourceClip]) -> dict[str, 
     code = fingerprints.content(fingerprints.STAGES / "split.json", ROOT).decode()
     unsplit = [replace(clip, split="train") for clip in clips]
     identities = {}
-    for video, source in footage.identify_ingested(ROOT, corpus, unsplit, ())["data/hr"].items():
-        is_known = source.digest != footage.UNKNOWN
+    for video, source in clip_sources.identify_ingested(ROOT, corpus, unsplit, ())[
+        "data/hr"
+    ].items():
+        is_known = source.digest != clip_sources.UNKNOWN
         identity = code + source.digest if is_known else uuid4().hex
         identities[video] = digests.of_text(identity)[:16]
     return identities
@@ -189,7 +191,9 @@ def describe(name: str, corpus: params.Footage, clips: Sequence[SourceClip]) -> 
     """The metadata of the HR store with a corpus's excerpts, `clips`: how these were chosen."""
     risks = splits.risks(corpus, {clip.name: clip.split for clip in clips})
     wholes = readers.list_clips(corpus, ROOT)
-    return {summary.KEY: summary.make(wholes, held_out.videos(ROOT, name), risks).model_dump()}
+    return {
+        store_record.KEY: store_record.make(wholes, held_out.videos(ROOT, name), risks).model_dump()
+    }
 
 
 def report_conversions(name: str, store: Store) -> None:

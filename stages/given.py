@@ -12,11 +12,11 @@ from pipelines.clips.corpora import pairs
 from pipelines.clips.ingest import lengths
 from pipelines.clips.store import Store, assemble
 from pipelines.evaluation import misalignment
-from pipelines.evaluation.given import IngestGiven
+from pipelines.evaluation.given_pairs import IngestGiven
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.trial import sample
 from stages.common import ROOT, begin, data, end, main
@@ -38,7 +38,7 @@ def run(arguments: Namespace) -> None:
     clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:
-        identify = partial(footage.identify, ROOT, corpus, {"data/lr": [*jobs.values()]})
+        identify = partial(clip_sources.identify, ROOT, corpus, {"data/lr": [*jobs.values()]})
         ingested = Ingested(stage, identify)
         reused = ingested.find({"lr": out})
         new = [clip for clip in clips if clip.name not in reused["lr"]]

@@ -11,21 +11,21 @@ from argparse import Namespace
 from collections.abc import Callable
 from functools import partial
 
-from pipelines import params, synthetic
-from pipelines.clips import gbuffers, readers
+from pipelines import params
+from pipelines.clips import gbuffers, readers, synthetic
 from pipelines.clips.captions import sources as captions
 from pipelines.clips.captions import stored
 from pipelines.clips.corpora import by_code
-from pipelines.clips.corpora.clips import SourceClip
+from pipelines.clips.corpora.source_clips import SourceClip
+from pipelines.clips.excerpts.reading import ExcerptReader
 from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
-from pipelines.excerpts.reading import ExcerptReader
 from pipelines.priors import motion_vectors
 from pipelines.runtime import ledger, placement
 from pipelines.runtime.dvc import sources
 from pipelines.runtime.dvc.lineage import require, verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.reuse import footage, held_out
+from pipelines.runtime.reuse import clip_sources, held_out
 from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.storage import space
 from pipelines.runtime.trial import sample
@@ -67,7 +67,9 @@ def ingest(arguments: Namespace) -> None:
     taken = sample.names(ROOT, loaded, name, hr_clips)
     hr_clips = [clip for clip in hr_clips if clip.name in taken]
     lr_clips = [clip for clip in lr_clips if clip.name in taken]
-    ingested = Ingested(stage, partial(footage.identify_ingested, ROOT, corpus, hr_clips, lr_clips))
+    ingested = Ingested(
+        stage, partial(clip_sources.identify_ingested, ROOT, corpus, hr_clips, lr_clips)
+    )
     outputs: dict[str, store_builder.Output] = {
         "hr": (data("hr", name), ["rgb"]),
         "truth": (data("truth", name), None),

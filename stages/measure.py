@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING
 
 from safetensors import safe_open
 
-from pipelines import params, results
+from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store
-from pipelines.results import MEASURED, Cost, Timing
+from pipelines.evaluation import results
+from pipelines.evaluation.results import MEASURED, Cost, Timing
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier, timings

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from pipelines import params
-from pipelines.priors import given, own
+from pipelines.priors import given, own_prior
 from pipelines.runtime.dvc.lineage import require
 from stages.common import SPLIT_HELP, begin, data, end, main
 from stages.prior_store import computing
@@ -25,7 +25,7 @@ def compute(arguments: Namespace) -> None:
         require(stage, f"data/truth/{corpus}")
     worker = partial(_worker, data("truth", corpus))
     with computing(stage, loaded, model.backend, entry, arguments.split, worker, label) as done:
-        summary = given.summary(done.store) if is_given else own.summary(done.store)
+        summary = given.summary(done.store) if is_given else own_prior.summary(done.store)
         done.run.metrics(0, summary)
     described = ", ".join(f"{key} {value:.4g}" for key, value in summary.items())
     print(f"{label}: {described or 'no clips'}")
@@ -34,10 +34,10 @@ def compute(arguments: Namespace) -> None:
 
 def _worker(
     truth: Path, model: params.OwnPrior | params.GivenPrior, device: str
-) -> own.Own | given.Given:
+) -> own_prior.Own | given.Given:
     if isinstance(model, params.GivenPrior):
         return given.Given(model, truth)
-    return own.Own(model, device)
+    return own_prior.Own(model, device)
 
 
 if __name__ == "__main__":

@@ -11,7 +11,6 @@ from safetensors.torch import load_file
 
 from models import Network
 from pipelines.graph.settings import idle
-from pipelines.monitoring import Points
 from pipelines.params import Params, Schedule
 from pipelines.runtime import ledger, placement, tracking
 from pipelines.runtime.dvc.lineage import Stage, verify
@@ -27,6 +26,7 @@ from pipelines.support.console.notes import Note, show
 from pipelines.support.disk import files
 from pipelines.training import failures, saved_network
 from pipelines.training.loop import Task
+from pipelines.training.monitoring import Points
 from pipelines.training.optimisation import own_schedule, schedules
 from pipelines.training.optimisation.selection import describe
 from pipelines.training.saved_network import Record

@@ -7,13 +7,13 @@ from argparse import Namespace
 
 from rich.console import Console
 
-from pipelines import results
+from pipelines.evaluation import results
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import answer, claims, outdated, summary
 from pipelines.report.papers import verdicts
 from pipelines.report.render import formats, page
 from pipelines.report.viewers import preferences
-from pipelines.results import Cell
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import workspace_lock
 from pipelines.runtime.dvc.lineage import verify_outputs

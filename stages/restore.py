@@ -11,9 +11,9 @@ from typing import Any
 from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store, assemble
+from pipelines.evaluation.results import DEFERRED, FAILED_TRAINING, Restored
 from pipelines.params.references import why_not_given
 from pipelines.priors import guides
-from pipelines.results import DEFERRED, FAILED_TRAINING, Restored
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
@@ -136,7 +136,7 @@ def restore_clips(
         work: a folder within the stage's work folder. It collects the finished clips, so that an
             interrupted run resumes after them.
     """
-    from pipelines.restoring.clips import Restore
+    from pipelines.restoring.pair_worker import Restore
     from pipelines.runtime import run_stage
 
     record = saved_network.read(data("trained", about.method))

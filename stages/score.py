@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Sequence
 
-from pipelines import results
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from pipelines.runtime.tracking.ahead import importing_ahead
 from stages.common import ROOT, check_data, data, main
 

@@ -26,9 +26,9 @@ from benchmarks.__main__ import NAMES as BENCHMARKS
 from docs.site import conf
 from docs.site import references as generated
 from pipelines import cli, params
-from pipelines.datasets.registry import DATASETS
+from pipelines.clips.datasets.registry import DATASETS
+from pipelines.evaluation.metrics import METRICS
 from pipelines.evaluation.protocols import PROTOCOLS
-from pipelines.metrics import METRICS
 from pipelines.params import references
 from pipelines.params.degradations import step_classes
 from pipelines.params.protocols import OwnProtocol

@@ -11,7 +11,8 @@ import torch
 from torchvision.models import optical_flow
 
 from benchmarks.support.timing import best
-from pipelines import params, synthetic, weights
+from pipelines import params, weights
+from pipelines.clips import synthetic
 from pipelines.priors.flows import Flows
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cpu import keep_freed_memory

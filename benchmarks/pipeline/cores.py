@@ -13,7 +13,7 @@ from benchmarks.support import restoring
 from benchmarks.support.timing import best, table
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Passes
-from pipelines.restoring.clips import Restore
+from pipelines.restoring.pair_worker import Restore
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.ray.cluster import connect
 

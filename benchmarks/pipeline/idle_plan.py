@@ -22,7 +22,7 @@ from pathlib import Path
 import yaml
 
 from benchmarks.support import restoring
-from pipelines.video.images import encode_png
+from pipelines.clips.video.images import encode_png
 
 SIZES = (20, 200)
 REPEATS = 3

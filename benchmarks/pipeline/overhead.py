@@ -24,8 +24,8 @@ from benchmarks.pipeline.workspace import CORPUS, DEGRADATION, NETWORK
 from benchmarks.support.timing import best
 from models.common.threads import limit_threads
 from pipelines.clips.store import Store
-from pipelines.evaluation.clips import Score
-from pipelines.restoring.clips import Restore
+from pipelines.evaluation.pair_scores import Score
+from pipelines.restoring.pair_worker import Restore
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking import RUN_KEY
 from pipelines.training import saved_network

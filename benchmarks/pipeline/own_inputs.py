@@ -22,7 +22,7 @@ from benchmarks.support import restoring
 from benchmarks.support.timing import best, table
 from pipelines import params
 from pipelines.clips.store import Store
-from pipelines.video.images import encode_png
+from pipelines.clips.video.images import encode_png
 from pipelines.workspace import creation
 
 CLIPS = 16

@@ -19,7 +19,7 @@ import psutil
 from benchmarks.pipeline import workspace
 from benchmarks.support import restoring
 from pipelines import params
-from pipelines.video.images import encode_png
+from pipelines.clips.video.images import encode_png
 from pipelines.workspace import creation, yaml_editor
 
 STEPS = 60

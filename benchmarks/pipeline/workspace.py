@@ -18,7 +18,7 @@ import torch
 import models
 from benchmarks.support import restoring
 from pipelines import params
-from pipelines.video.images import encode_png
+from pipelines.clips.video.images import encode_png
 from pipelines.workspace import creation
 
 CORPUS, DEGRADATION, NETWORK = "own", "bi_x4", "network"

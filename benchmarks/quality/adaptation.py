@@ -17,9 +17,9 @@ from benchmarks.quality.knockouts import degraded_cases, shipped, unadapted
 from benchmarks.support import footage
 from pipelines import api
 from pipelines.clips.levels import to_tensor
+from pipelines.clips.synthetic import collage
 from pipelines.params import Collage
 from pipelines.restoring import kernel
-from pipelines.synthetic import collage
 
 SIDE, GENERATED = 256, 100
 

@@ -18,7 +18,8 @@ from typing import Any
 import pandas as pd
 
 from benchmarks.quality.diagnose import head, row
-from pipelines import params, results
+from pipelines import params
+from pipelines.evaluation import results
 from pipelines.params import controls
 from pipelines.report.analysis import claims, facts, overview, tables
 from pipelines.report.render import forest, formats

@@ -1,4 +1,4 @@
-"""Fits the scales of `pipelines/diagnosis/compression.py`:
+"""Fits the scales of `pipelines/degradations/estimation/compression.py`:
 `python -m benchmarks.quality.compression FOOTAGE`.
 
 FOOTAGE holds real clips. Sixteen frames of each are downscaled, which removes their own
@@ -19,16 +19,15 @@ from typing import cast
 import cv2
 import numpy as np
 
-from pipelines import video
-from pipelines.clips import media
+from pipelines.clips import media, video
+from pipelines.clips.video import quantisers
+from pipelines.clips.video.frames import raw_input
+from pipelines.clips.video.process import feed
 from pipelines.degradations.base import step_class
+from pipelines.degradations.estimation import compression
+from pipelines.degradations.estimation.spectra import luma
 from pipelines.degradations.steps.codec import ConstantQuality, compress
-from pipelines.diagnosis import compression
-from pipelines.diagnosis.spectra import luma
 from pipelines.tools.diagnosis import traces
-from pipelines.video import quantisers
-from pipelines.video.frames import raw_input
-from pipelines.video.process import feed
 
 HEIGHT, WIDTH, FRAMES, RATE = 176, 320, 16, Fraction(25)
 X264 = (10, 18, 26, 34, 42, 50)

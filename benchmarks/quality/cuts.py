@@ -16,7 +16,7 @@ import numpy as np
 
 from benchmarks.quality.diagnose import head, row
 from benchmarks.support import footage
-from pipelines.diagnosis.cuts import Cuts
+from pipelines.clips.cuts import Cuts
 
 
 def main(clips: Sequence[np.ndarray], contrasts: Sequence[float] = (1, 0.3, 0.1)) -> None:

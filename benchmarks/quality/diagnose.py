@@ -22,22 +22,21 @@ import numpy as np
 import torch
 from torch import nn
 
-from pipelines import video
-from pipelines.clips import media
+from pipelines.clips import media, video
 from pipelines.clips.levels import quantise, to_planes
+from pipelines.clips.video import quantisers
+from pipelines.clips.video.process import find_binary
 from pipelines.degradations import filtering
 from pipelines.degradations import noise as noises
+from pipelines.degradations.estimation.estimate import Estimate
+from pipelines.degradations.estimation.spectra import luma, spectra
 from pipelines.degradations.resize import bicubic
 from pipelines.degradations.steps.jpeg import jpeg
-from pipelines.diagnosis.estimate import Estimate
-from pipelines.diagnosis.spectra import luma, spectra
 from pipelines.tools.diagnosis import codec_estimate
 from pipelines.tools.diagnosis import frames as of_frames
 from pipelines.tools.diagnosis.diagnose import Diagnosis, degraded, diagnose
 from pipelines.tools.diagnosis.halos import SHARPENED, halos
 from pipelines.tools.diagnosis.look import look
-from pipelines.video import quantisers
-from pipelines.video.process import find_binary
 
 DRAWS = 120
 RATE = Fraction(25)

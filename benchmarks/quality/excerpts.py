@@ -10,9 +10,9 @@ from pathlib import Path
 
 from benchmarks.support import footage
 from pipelines.clips.media import open_source
+from pipelines.clips.video.images import write_png
 from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
-from pipelines.video.images import write_png
 
 FRAMES = 10
 LARGEST = (360, 480)

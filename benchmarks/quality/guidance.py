@@ -19,13 +19,14 @@ from torch import Tensor
 from benchmarks.support.options import frame_size
 from models.backbones.online import OnlineNetwork, State
 from models.common.resize import imresize_to
-from pipelines import networks, synthetic, weights
+from pipelines import networks, weights
+from pipelines.clips import synthetic
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.metrics import psnr
+from pipelines.clips.synthetic.images import LENS, atlas, image
+from pipelines.evaluation.metrics import psnr
 from pipelines.params import Parallax, Rendered
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
-from pipelines.synthetic.images import LENS, atlas, image
 
 SCALE = 4
 COMPARED = (9, 10, 11)

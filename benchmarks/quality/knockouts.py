@@ -26,7 +26,8 @@ from models import Network
 from models.common import registry
 from models.common.interpolation import interpolate_frames
 from models.common.zero_init import zero_init
-from pipelines import api, synthetic
+from pipelines import api
+from pipelines.clips import synthetic
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.params import Adaptation, Parallax, Rendered
 from pipelines.priors import computed

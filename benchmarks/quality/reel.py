@@ -18,7 +18,7 @@ from benchmarks.quality.diagnose import head, row
 from benchmarks.support import footage
 from benchmarks.support.options import frame_size
 from pipelines import api
-from pipelines.metrics import luma
+from pipelines.evaluation.metrics import luma
 from pipelines.restoring.scenes import extend
 
 

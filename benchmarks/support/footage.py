@@ -12,7 +12,7 @@ import numpy as np
 from PIL import Image
 
 from pipelines.clips.media import open_source
-from pipelines.video.process import find_binary
+from pipelines.clips.video.process import find_binary
 
 HALF = "scale=iw/2:ih/2:flags=bicubic+accurate_rnd+full_chroma_int+full_chroma_inp"
 YUV = f"{HALF}:out_color_matrix=bt709,format=yuv420p"

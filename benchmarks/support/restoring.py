@@ -22,7 +22,8 @@ levels; about that of trained networks.
 def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
     """LR frames (height, width, 3) uint8 of a clip of the corpus `parallax`, rendered at this size."""
     # Imported here, because `benchmarks.gpu` also runs where the packages for this are missing.
-    from pipelines import params, synthetic
+    from pipelines import params
+    from pipelines.clips import synthetic
 
     corpus = params.Parallax(
         kind="parallax",

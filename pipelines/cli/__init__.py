@@ -73,8 +73,8 @@ def application() -> typer.Typer:
 
     from pipelines.cli.cluster import jobs, submit
     from pipelines.cli.debug import debug
+    from pipelines.cli.degrade_and_export import degrade, export
     from pipelines.cli.diagnose import diagnose, pick
-    from pipelines.cli.footage import degrade, export
     from pipelines.cli.help import Group, command_class, description
     from pipelines.cli.importing import import_options
     from pipelines.cli.migrate import migrate

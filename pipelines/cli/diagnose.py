@@ -116,7 +116,7 @@ def _check_picture(path: Path | None) -> None:
 def _open_clips(clips: list[Path]) -> dict[str, Footage]:
     """Open the clips at these paths, keyed by clip name. Single images are rejected."""
     from pipelines.clips import media
-    from pipelines.video.images import PICTURES
+    from pipelines.clips.video.images import PICTURES
 
     opened: dict[str, Footage] = {}
     for path in clips:

@@ -53,7 +53,7 @@ def import_options(
     """
     from pipelines import params
     from pipelines.runtime.dvc import cells_file, workspace_lock
-    from pipelines.tools.basicsr import summary
+    from pipelines.tools.basicsr import printout
     from pipelines.tools.basicsr.draft import name_from
     from pipelines.tools.basicsr.translation import translate
 
@@ -69,12 +69,12 @@ def import_options(
     if not result.draft.added:
         print(f"The workspace already has all entries of {result.name}.\n")
     elif dry:
-        print(summary.entries(result.draft))
+        print(printout.entries(result.draft))
     else:
-        print(f"Added {result.name}:\n{summary.places(result.draft)}\n")
+        print(f"Added {result.name}:\n{printout.places(result.draft)}\n")
     if keys:
-        print(f"{summary.every_key(result.account)}\n")
-    print(summary.verdict(result.account))
+        print(f"{printout.every_key(result.account)}\n")
+    print(printout.verdict(result.account))
     if not dry:
         print("\nNext:")
         print(f"  vsr repro {result.name} --trial    # finds errors, and forecasts the time")

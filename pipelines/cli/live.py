@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     import numpy as np
     from _typeshed import WriteableBuffer
 
+    from pipelines.clips.video.stream import Header
     from pipelines.restoring.live import Lookahead
     from pipelines.tools.footage.model import Model
     from pipelines.tools.footage.options import FileOptions
-    from pipelines.video.stream import Header
 
 log = logging.getLogger(__name__)
 
@@ -59,7 +59,7 @@ def restore(model: Model, options: FileOptions) -> None:
         VSRError: the stream cannot be read or is truncated; complete frames are restored first.
         SystemExit: the reader of standard output has closed the pipe.
     """
-    from pipelines import video
+    from pipelines.clips import video
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.passes import is_recurrent
     from pipelines.restoring.restore import TooLarge
@@ -176,7 +176,7 @@ def _check_pipe(stream: TextIO | None, name: str) -> None:
 
 def _write(model: Model, frames: Iterable[np.ndarray], header: Header, matrix: str) -> None:
     """Write restored frames to standard output with their source's header, and report the speed."""
-    from pipelines import video
+    from pipelines.clips import video
 
     start_time = time.monotonic()
     try:

@@ -11,7 +11,7 @@ def print_metrics(as_json: bool) -> None:
     """Print all metrics as a table or as JSON."""
     import math
 
-    from pipelines.metrics import METRICS, own, unavailable
+    from pipelines.evaluation.metrics import METRICS, own_metric, unavailable
 
     entries: list[dict[str, Any]] = [
         {
@@ -25,7 +25,7 @@ def print_metrics(as_json: bool) -> None:
             "licence": metric.licence,
             "source": metric.source,
         }
-        for metric in (METRICS | own.defined()).values()
+        for metric in (METRICS | own_metric.defined()).values()
     ]
     if as_json:
         print(json.dumps(entries))

@@ -15,7 +15,7 @@ def migrate(
     dry: Annotated[bool, typer.Option("--dry", help="Only print what would change.")] = False,
 ) -> None:
     """Update a workspace of an older release, without retraining."""
-    from pipelines.compat import migration
+    from pipelines.tools import migration
 
     here = Path.cwd()
     root = next(

@@ -17,8 +17,8 @@ from pipelines.cli.workspace import with_studies
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
+    from pipelines.evaluation.results import Cell
     from pipelines.params import Params
-    from pipelines.results import Cell
 
 log = logging.getLogger(__name__)
 
@@ -107,10 +107,10 @@ def repro(
 
     It works like `dvc repro`, but can run stages in parallel on one Ray cluster.
     """
-    from pipelines import params, results
-    from pipelines.compat.migration import releases
-    from pipelines.evaluation import protocols
+    from pipelines import params
+    from pipelines.evaluation import protocols, results
     from pipelines.runtime import ledger
+    from pipelines.runtime.dvc import releases
     from pipelines.runtime.scheduler.repro import REPORT
     from pipelines.runtime.scheduler.repro import repro as reproduce
     from pipelines.workspace.creation import ensure_repository

@@ -33,8 +33,8 @@ def fetch(
     They are unpacked and checked. Those that VSR_DATA has are not downloaded.
     """
     from pipelines import params
-    from pipelines.datasets import dataset_download, locations, motion
-    from pipelines.datasets.registry import DATASETS
+    from pipelines.clips.datasets import dataset_download, locations, motion
+    from pipelines.clips.datasets.registry import DATASETS
     from pipelines.support import checkout
     from pipelines.workspace import yaml_editor
 

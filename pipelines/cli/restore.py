@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from pipelines.cli import live
-from pipelines.cli.footage import Exclude, Range, Raw
+from pipelines.cli.degrade_and_export import Exclude, Range, Raw
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cpu import importing_torch, limit_memory, prepare_process
 from pipelines.tools.footage.options import FileOptions
@@ -391,7 +391,7 @@ def restore(
     loaded = partial(load, weights, method=method, prompt=prompt, denoise=denoise)
     if cluster:
         from pipelines.runtime.ray import ordered
-        from pipelines.tools.footage.cluster import with_speed
+        from pipelines.tools.footage.on_cluster import with_speed
 
         # This machine's own device computes only priors and adaptation.
         model = loaded(device=None if device == "cuda" else device)

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Annotated, TypedDict, cast
 
 import typer
 
-from pipelines.cli.footage import Exclude, Range, Raw
+from pipelines.cli.degrade_and_export import Exclude, Range, Raw
 from pipelines.cli.metrics import print_metrics
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines.evaluation.pairing import By
+    from pipelines.evaluation.results import ClipScores, Scores
     from pipelines.evaluation.score import ClipScore
-    from pipelines.results import ClipScores, Scores
 
 
 def score(

@@ -17,9 +17,9 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from pipelines.clips.places import Entries, Folder, Place, index
+from pipelines.clips.video.images import PICTURES
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
-from pipelines.video.images import PICTURES
 
 DATA = "data.mdb"
 

@@ -17,14 +17,13 @@ from os.path import splitext
 from pathlib import Path, PurePosixPath
 from typing import Literal
 
-from pipelines import video
-from pipelines.clips import database
-from pipelines.clips.corpora.clips import frame_names, is_sequence, listed
+from pipelines.clips import database, video
+from pipelines.clips.corpora.source_clips import frame_names, is_sequence, listed
 from pipelines.clips.places import Bucket, Entries, Folder, Place, natural
 from pipelines.clips.side.paths import SidePaths
+from pipelines.clips.video.images import PICTURES
 from pipelines.support import limits
 from pipelines.support.errors import VSRError, unknown
-from pipelines.video.images import PICTURES
 
 log = logging.getLogger(__name__)
 

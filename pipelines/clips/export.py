@@ -11,12 +11,12 @@ from types import MappingProxyType
 import cv2
 import numpy as np
 
-from pipelines import video
+from pipelines.clips import video
 from pipelines.clips.side.formats import FLO_TAG
 from pipelines.clips.store import Store
+from pipelines.clips.video.images import write_png
 from pipelines.support.disk.atomic import atomic_folder, shorten
 from pipelines.support.errors import VSRError, unknown
-from pipelines.video.images import write_png
 
 Frames = Iterable[np.ndarray]
 VideoWriter = Callable[[Frames, Path], None]

@@ -31,8 +31,8 @@ from collections.abc import Mapping, Sequence
 
 import numpy as np
 
+from pipelines.clips.video import exr
 from pipelines.support.errors import VSRError
-from pipelines.video import exr
 
 READABLE = frozenset({".exr", ".npz"})
 

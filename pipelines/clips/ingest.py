@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from pipelines.clips.corpora.clips import Frames, LrRender, OwnFiles, SourceClip, Video
+from pipelines.clips.corpora.source_clips import Frames, LrRender, OwnFiles, SourceClip, Video
 from pipelines.clips.frame_batches import batches
 from pipelines.clips.readers import open_clip
 from pipelines.clips.side import columns

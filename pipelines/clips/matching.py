@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
-from pipelines import video
-from pipelines.clips.corpora.clips import listed
+from pipelines.clips import video
+from pipelines.clips.corpora.source_clips import listed
 from pipelines.params.alignment import Aligned
 
 _SIDE_WORD = re.compile(r"gt|hr|hq|l[rq]\d?|sr|x\d|bicubic")

@@ -8,28 +8,26 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pipelines import params, synthetic, video
-from pipelines.clips import places
+from pipelines import params
+from pipelines.clips import places, synthetic, video
 from pipelines.clips.captions.sources import with_captions
-from pipelines.clips.corpora import (  # noqa: F401  # importing a layout registers it
-    own,
-    pairs,
-    rdg,
-    reds,
-    selection,
-    testsets,
-    vimeo90k,
-)
-from pipelines.clips.corpora.clips import FRAMES_FPS as FRAMES_FPS
-from pipelines.clips.corpora.clips import Frames, LrRender, SourceClip, Video, check_first_frames
+from pipelines.clips.corpora import own_footage, pairs, rdg, selection
 from pipelines.clips.corpora.registry import LAYOUTS
+from pipelines.clips.corpora.source_clips import FRAMES_FPS as FRAMES_FPS
+from pipelines.clips.corpora.source_clips import (
+    Frames,
+    LrRender,
+    SourceClip,
+    Video,
+    check_first_frames,
+)
 from pipelines.clips.places import Folder
 from pipelines.clips.side import paths as side_paths
 from pipelines.clips.store import Frame
+from pipelines.clips.synthetic import collage
+from pipelines.clips.video.images import Header, picture_header
 from pipelines.params.corpora import WithSide
 from pipelines.support.errors import VSRError
-from pipelines.synthetic import collage
-from pipelines.video.images import Header, picture_header
 
 log = logging.getLogger(__name__)
 
@@ -103,7 +101,7 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         if isinstance(corpus, params.Rdg):
             clips = rdg.rendered(corpus, place)
         else:
-            clips = own.rendered(selection.located(corpus, root), place)
+            clips = own_footage.rendered(selection.located(corpus, root), place)
         check_first_frames(clips)
         return sorted(clips, key=lambda clip: clip.name)
     if not isinstance(corpus, params.Parallax) or corpus.rendered is None:
@@ -212,7 +210,7 @@ def video_files(folder: Path) -> dict[str, Path]:
         VSRError: the folder is missing, has no videos, has two for one clip name, or has a link
             that leads out of it.
     """
-    return {name: folder / file for name, file in own.video_files(Folder(folder)).items()}
+    return {name: folder / file for name, file in own_footage.video_files(Folder(folder)).items()}
 
 
 def clip_folders(folder: Path) -> dict[str, Path]:
@@ -223,7 +221,7 @@ def clip_folders(folder: Path) -> dict[str, Path]:
     """
     folders = {name: folder / name for name in Folder(folder).entries().folders}
     if not folders:
-        raise own.no_folders(Folder(folder))
+        raise own_footage.no_folders(Folder(folder))
     return folders
 
 
@@ -238,7 +236,7 @@ def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
         VSRError: there are no frames, their numbers have a gap or a duplicate, they differ in size,
             or a link leads out of the folder.
     """
-    names = own.frames(Folder(folder), Folder(folder).entries().files).names
+    names = own_footage.frames(Folder(folder), Folder(folder).entries().files).names
     headers = {folder / name: picture_header(folder / name, deep=deep) for name in names}
     first = headers[folder / names[0]].size
     for file, header in headers.items():

@@ -13,10 +13,9 @@ from pathlib import Path
 
 import pyarrow.parquet as pq
 
-from pipelines import metrics, results
+from pipelines.evaluation import metrics, results, versions
 from pipelines.evaluation import protocols as registry
-from pipelines.evaluation import versions
-from pipelines.evaluation.clips import ClipResult
+from pipelines.evaluation.pair_scores import ClipResult
 from pipelines.evaluation.pictures import HALLUCINATION_MAP
 from pipelines.evaluation.score import ClipScore
 

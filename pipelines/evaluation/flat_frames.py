@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pipelines import metrics
-from pipelines.results import Scores
+from pipelines.evaluation import metrics
+from pipelines.evaluation.results import Scores
 from pipelines.support.console.notes import briefly, counted
 
 

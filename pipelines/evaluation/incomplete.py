@@ -8,11 +8,11 @@ from pathlib import Path
 
 from pipelines.clips import fit
 from pipelines.clips.store import Store
+from pipelines.clips.video.images import encode_png
 from pipelines.evaluation import protocols as registry
-from pipelines.evaluation.clips import ClipResult
+from pipelines.evaluation.pair_scores import ClipResult
 from pipelines.evaluation.pictures import ClipPictures
 from pipelines.evaluation.score import Scorer, metrics_by_protocol
-from pipelines.video.images import encode_png
 
 
 def is_incomplete(restored: Store, hr: Store) -> bool:

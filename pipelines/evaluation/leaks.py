@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines.clips.repeats import repeats
 from pipelines.clips.store import MANIFEST, Clip, Store
-from pipelines.evaluation.repeats import repeats
 from pipelines.params import Footage, OwnCorpus, Pairs, Params
 from pipelines.support.console.notes import Note, listed, show
 
 if TYPE_CHECKING:
-    from pipelines.results import Cell
+    from pipelines.evaluation.results import Cell
 
 CAVEAT = "tested on clips that it was trained on"
 

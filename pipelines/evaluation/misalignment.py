@@ -11,7 +11,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import asdict, replace
 
-from pipelines.clips.corpora.clips import listed
+from pipelines.clips.corpora.source_clips import listed
 from pipelines.clips.store import Clip
 from pipelines.evaluation.shifts import Search, Shift
 from pipelines.params.alignment import Aligned

@@ -13,11 +13,11 @@ from typing import Literal
 import numpy as np
 
 from pipelines.clips import fit, matching
-from pipelines.clips.corpora.clips import frame_numbers, listed
+from pipelines.clips.corpora.source_clips import frame_numbers, listed
 from pipelines.clips.fit import size_text
 from pipelines.clips.media import Footage
+from pipelines.clips.video.images import to_uint8
 from pipelines.support.errors import VSRError
-from pipelines.video.images import to_uint8
 
 By = Literal["number", "position"]
 

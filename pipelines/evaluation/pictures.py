@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
-from pipelines import video
+from pipelines.clips import video
 
 PICTURES = ("lr", "bicubic", "restored", "truth", "profile", "profile_truth")
 """Names of the sample images: four versions of the middle frame and two temporal profiles."""

@@ -13,8 +13,8 @@ from typing import Any, Literal, get_args
 
 import numpy as np
 
-from pipelines import metrics
-from pipelines.metrics import luma
+from pipelines.evaluation import metrics
+from pipelines.evaluation.metrics import luma
 from pipelines.params import Params, Unpaired
 from pipelines.params.protocols import OwnProtocol
 from pipelines.support.errors import VSRError, unknown

@@ -18,12 +18,12 @@ from typing import Protocol as TypingProtocol
 
 import numpy as np
 
-from pipelines import metrics as registry
+from pipelines.evaluation import metrics as registry
+from pipelines.evaluation.metrics import Metric
+from pipelines.evaluation.metrics.framewise import Framewise
 from pipelines.evaluation.protocols import Protocol
-from pipelines.metrics import Metric
-from pipelines.metrics.framewise import Framewise
+from pipelines.evaluation.results import WHOLE_CLIP, ClipScores, FlatFrames, FrameValue, Scores
 from pipelines.own_code import OwnCodeError
-from pipelines.results import WHOLE_CLIP, ClipScores, FlatFrames, FrameValue, Scores
 from pipelines.support.detail import is_flat
 from pipelines.support.errors import VSRError
 

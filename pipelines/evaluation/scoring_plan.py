@@ -11,18 +11,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from pipelines import metrics, params, results
+from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Store
-from pipelines.evaluation import misalignment, pictures, protocols, versions
-from pipelines.evaluation.clips import ClipResult, Score, combine
+from pipelines.evaluation import metrics, misalignment, pictures, protocols, results, versions
 from pipelines.evaluation.collected_scores import KnownScores
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
+from pipelines.evaluation.metrics import consistency
+from pipelines.evaluation.pair_scores import ClipResult, Score, combine
 from pipelines.evaluation.protocols import Protocol
+from pipelines.evaluation.results import Restored, Result
 from pipelines.evaluation.score import ClipScore, available, metrics_by_protocol, unavailable
-from pipelines.metrics import consistency
-from pipelines.results import Restored, Result
 from pipelines.support.errors import VSRError
 
 ClipWorker = Callable[[str], Iterator[ClipResult]]

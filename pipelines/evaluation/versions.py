@@ -10,8 +10,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from importlib import metadata
 
-from pipelines import metrics
-from pipelines.results import Result
+from pipelines.evaluation import metrics
+from pipelines.evaluation.results import Result
 
 Tools = Mapping[str, Mapping[str, str]]
 """The versions and settings behind each metric, as in `Result.measured_with`."""

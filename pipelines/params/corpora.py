@@ -97,7 +97,7 @@ class Captioned(Described):
 
 
 class Embedded(Described):
-    """A synthetic corpus that is generated from a seed (`pipelines/synthetic`)."""
+    """A synthetic corpus that is generated from a seed (`pipelines/clips/synthetic`)."""
 
     source: str
     """The file with the fingerprint of the code that generates the clips, such as

@@ -13,7 +13,7 @@ from pipelines.params.own_code import OwnCode
 class OwnMetric(OwnCode):
     """A metric that your own function or class computes from RGB tensors in [0, 1], as a number."""
 
-    trial = "pipelines.metrics.own:try_metric"
+    trial = "pipelines.evaluation.metrics.own_metric:try_metric"
 
     takes: Literal["frame", "clip"]
     """What your code gets in one call: a `frame` (1, 3, H, W), or a `clip` (1, T, 3, H, W)."""

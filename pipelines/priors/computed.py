@@ -10,7 +10,7 @@ import numpy as np
 
 from pipelines import params
 from pipelines.clips.store import Frame
-from pipelines.priors import flows, kinds, masks, own
+from pipelines.priors import flows, kinds, masks, own_prior
 
 Model = params.MaskModel | params.FlowModel | params.OwnPrior
 
@@ -24,14 +24,14 @@ def kind_of(model: Model | params.GivenPrior) -> str:
     return "masks" if isinstance(model, params.MaskModel) else "flow"
 
 
-def worker(model: Model, device: str) -> masks.Masks | flows.Flows | own.Own:
+def worker(model: Model, device: str) -> masks.Masks | flows.Flows | own_prior.Own:
     """Create the worker that computes a model's prior, on a device such as `cpu` or `cuda`.
 
     Raises:
         VSRError: the weights of the model cannot be used.
     """
     if isinstance(model, params.OwnPrior):
-        return own.Own(model, device)
+        return own_prior.Own(model, device)
     if isinstance(model, params.MaskModel):
         return masks.Masks(model, device)
     return flows.Flows(model, device)
@@ -63,7 +63,7 @@ def with_priors(
 
 
 def with_own_prior(
-    worker: own.Own,
+    worker: own_prior.Own,
     keyword: str,
     channels: int,
     frames: Iterable[np.ndarray],

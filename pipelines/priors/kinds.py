@@ -2,9 +2,9 @@
 
 One store can hold several kinds: `priors/masks.py` writes masks, `priors/flows.py` flow and
 occlusion, and rendered footage comes with flow, occlusion, motion, depth, normals and albedo
-(`synthetic/`, `clips/gbuffers.py`).
+(`clips/synthetic/`, `clips/gbuffers.py`).
 
-A user's own prior (`priors/own.py`) has the single column `OWN`, which holds the channels as a
+A user's own prior (`priors/own_prior.py`) has the single column `OWN`, which holds the channels as a
 network takes them. The network chooses its keyword, and states its shape in `prior_shapes`. So has
 a corpus's side information (`priors/given.py`), unless it is of one of our kinds.
 """

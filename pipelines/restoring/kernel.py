@@ -19,8 +19,8 @@ from torch import Tensor
 
 from models.common.blocks import to_luma
 from pipelines.degradations import filtering
-from pipelines.diagnosis import estimator, spectra
-from pipelines.diagnosis.estimate import Estimate
+from pipelines.degradations.estimation import estimator, spectra
+from pipelines.degradations.estimation.estimate import Estimate
 from pipelines.support.colour import LUMA
 
 BAND = (0.04, 0.4)

@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from models import Network
-from pipelines.diagnosis.cuts import (  # noqa: F401  released under this module's name
+from pipelines.clips.cuts import (  # noqa: F401  released under this module's name
     CELLS,
     CONTEXT,
     MIN_CHANGE,

@@ -1,6 +1,6 @@
 """Decides where and when work runs, and records it.
 
-Only this package imports Ray, DVC and MLflow, apart from the migrations in `pipelines/compat/`.
+Only this package imports Ray, DVC and MLflow, apart from the migrations in `pipelines/tools/migration/`.
 Nothing here computes a result, so an edit of this package outdates none. What it knows about a kind
 of stage comes from the declarations in `pipelines/graph/`. Read `scheduler/repro.py` first: it is
 `vsr repro`, and leads to most other parts.

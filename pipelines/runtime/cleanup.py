@@ -9,7 +9,7 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.runtime.dvc import lineage
-from pipelines.runtime.reuse import progress, workspace
+from pipelines.runtime.reuse import usable_checkpoints, workspace
 from pipelines.runtime.reuse.today import Today
 from pipelines.runtime.storage import unrecorded
 from pipelines.workspace import costs
@@ -37,10 +37,10 @@ def clean(root: Path) -> list[Removed]:
     """
     trainings = _Trainings(root)
     removed = _clean_work(root, trainings) if (root / lineage.WORK).is_dir() else []
-    for folder in sorted((root / progress.KEPT).glob("*/")):
-        label = progress.label_of(folder)
+    for folder in sorted((root / usable_checkpoints.KEPT).glob("*/")):
+        label = usable_checkpoints.label_of(folder)
         if label is None or not trainings.going_on_from(label):
-            removed.append(_remove(folder, label.stage if label else None, progress.KEPT))
+            removed.append(_remove(folder, label.stage if label else None, usable_checkpoints.KEPT))
     return removed
 
 
@@ -49,7 +49,7 @@ def interrupted_points(root: Path) -> dict[Path, str]:
 
     The workspace's params do not tell whether such a point will be queued again.
     """
-    labelled = progress.labelled(root / lineage.WORK)
+    labelled = usable_checkpoints.labelled(root / lineage.WORK)
     return {folder: label.point for folder, label in labelled if label.point}
 
 
@@ -64,7 +64,7 @@ def _clean_work(root: Path, trainings: _Trainings) -> list[Removed]:
             continue
         if lineage.is_running(folder):  # a queued experiment
             continue
-        label = progress.label_of(folder)
+        label = usable_checkpoints.label_of(folder)
         if label and not all(map(trainings.is_finished, trainings.going_on_from(label))):
             continue
         removed.append(_remove(folder, stage, lineage.WORK))
@@ -92,7 +92,7 @@ class _Trainings:
         schedules = costs.schedules(params.load(self._root / "params.yaml"))
         return [stage for stage in schedules if self._today.run(stage)]
 
-    def going_on_from(self, label: progress.Label) -> list[str]:
+    def going_on_from(self, label: usable_checkpoints.Label) -> list[str]:
         """The stages that can use a labelled checkpoint, or may once their inputs are made."""
         stages = []
         for stage in self._stages:

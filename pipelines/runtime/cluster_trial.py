@@ -22,7 +22,6 @@ from torch.nn import functional as F
 
 import models
 from pipelines import params
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Optimiser, Schedule
 from pipelines.restoring.restore import restore
 from pipelines.runtime.doctor import Check
@@ -33,6 +32,7 @@ from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
+from pipelines.training.monitoring import Images, Metrics
 
 _LIBRARIES = (
     "torch",

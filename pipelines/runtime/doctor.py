@@ -140,7 +140,7 @@ def _params() -> str:
 
 
 def _encoders() -> str:
-    from pipelines import video
+    from pipelines.clips import video
 
     video.check_encoder("libx264")
     video.check_encoder("mpeg4")

@@ -9,6 +9,9 @@ from pathlib import Path
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
+RELEASE = "0.10"
+"""This release. dvc.yaml passes it to the stage `code`, so that dvc.lock records it too."""
+
 CODE = Path(__file__).resolve().parents[2]
 """The folder that contains `models`, `pipelines` and `stages`: a checkout, or site-packages."""
 

@@ -1,6 +1,6 @@
 """Luma and PSNR of frames in 8-bit levels.
 
-Trainings choose weights by them. They are not in `pipelines.metrics`, so that an edit of another
+Trainings choose weights by them. They are not in `pipelines.evaluation.metrics`, so that an edit of another
 metric leaves trainings up to date.
 """
 

@@ -18,5 +18,5 @@ The folders follow the course of a training:
 3. `batches/` draws the samples.
 4. `objectives/` computes the losses.
 5. `optimisation/` updates the weights.
-6. `validation/` scores the network from time to time.
+6. `validation/` scores the network from time to time, and `monitoring/` reports the progress.
 """

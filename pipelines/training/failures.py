@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import TypedDict
 
 from pipelines import params
-from pipelines.monitoring import COLLAPSE, Metrics
 from pipelines.params import Schedule, Training
 from pipelines.params.optimisation import OwnLoss
+from pipelines.training.monitoring import COLLAPSE, Metrics
 from pipelines.training.optimisation.selection import Outcome
 
 _LAG = 0.3

@@ -12,12 +12,12 @@ from models.common.deform import GuidedDeformConv
 from models.common.registry import is_foreign, takes_shortcuts
 from models.diffusion.prompted import Prompted
 from models.native.convolution import use_native
-from pipelines.monitoring import Metrics
 from pipelines.networks import duplicate, set_layout
 from pipelines.params import Learning, Schedule
 from pipelines.params.optimisation import OwnOptimiser
 from pipelines.support.errors import VSRError
 from pipelines.training import ranks
+from pipelines.training.monitoring import Metrics
 from pipelines.training.optimisation.optimisers import Group as Group
 from pipelines.training.optimisation.optimisers import Optimisation, parameters_in
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation

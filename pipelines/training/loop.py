@@ -24,7 +24,6 @@ from torch.nn.parallel import DistributedDataParallel
 
 from models import Network, checkpoints
 from models.common.registry import is_foreign
-from pipelines.monitoring import Images, Metrics
 from pipelines.own_code import OwnCodeError
 from pipelines.params import Precision, Schedule, Training
 from pipelines.restoring.compilation import compiler_errors
@@ -35,6 +34,7 @@ from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.batches.prefetch import gpu_module
 from pipelines.training.learners import Learner, NotFinite
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.optimisation.selection import Selection
 from pipelines.training.state import State
 from pipelines.training.variables import OwnVariables

@@ -18,7 +18,6 @@ from torch import Tensor, nn
 from models import Network
 from pipelines import networks
 from pipelines.degradations.draw import hr_frames_needed
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.params.optimisation import OwnLoss
 from pipelines.restoring.compilation import compile_parts
@@ -31,6 +30,7 @@ from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
 from pipelines.training.loop import AUTOCAST
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives import objective
 from pipelines.training.objectives.adversarial import Adversary
 from pipelines.training.objectives.objective import RESTORED, float_outputs

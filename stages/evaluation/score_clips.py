@@ -12,11 +12,13 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from pipelines import metrics, params, results, video
+from pipelines import params
+from pipelines.clips import video
 from pipelines.clips.store import Store
-from pipelines.evaluation import flat_frames, protocols, versions
-from pipelines.evaluation.clips import ClipResult
+from pipelines.evaluation import flat_frames, metrics, protocols, results, versions
 from pipelines.evaluation.collected_scores import KnownScores
+from pipelines.evaluation.pair_scores import ClipResult
+from pipelines.evaluation.results import Restored, Result
 from pipelines.evaluation.scoring_plan import (
     ScoringPlan,
     build_result,
@@ -24,7 +26,6 @@ from pipelines.evaluation.scoring_plan import (
     make_plan,
     sample_files,
 )
-from pipelines.results import Restored, Result
 from pipelines.runtime import placement, workers
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used

@@ -8,5 +8,5 @@ Read `restore.py` first. It stores a tool's frames in the same format as a netwo
 - `measure.py` times the tool's command.
 - `tools.py` is not a stage. It has the helpers that the stages share.
 
-The code that runs a command or reads a folder of results is in `pipelines/external/`.
+The code that runs a command or reads a folder of results is in `pipelines/restoring/external/`.
 """

@@ -8,15 +8,15 @@ from __future__ import annotations
 from argparse import Namespace
 
 from pipelines import params
-from pipelines.external import inputs
+from pipelines.restoring.external import checksums
 from stages.common import ROOT, begin, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Write the method's checksums to `data/guides/<method>`, see `inputs.record`."""
+    """Write the method's checksums to `data/guides/<method>`, see `checksums.record`."""
     stage, loaded = begin(f"guide_external@{arguments.method}")
     params.entry("external method", loaded.externals, arguments.method)
-    inputs.record(loaded, arguments.method, ROOT)
+    checksums.record(loaded, arguments.method, ROOT)
     end(stage)
 
 

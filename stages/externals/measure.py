@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from pipelines import params, results
+from pipelines import params
 from pipelines.clips.store import Store
-from pipelines.results import MEASURED, Timing
+from pipelines.evaluation import results
+from pipelines.evaluation.results import MEASURED, Timing
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.machine.cpu import usable_cores

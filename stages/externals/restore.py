@@ -10,16 +10,16 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
-from pipelines import params, results
+from pipelines import params
 from pipelines.clips import fit, matching
-from pipelines.clips.corpora.clips import listed
+from pipelines.clips.corpora.source_clips import listed
 from pipelines.clips.media import Footage
 from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble, finished
-from pipelines.evaluation import misalignment, shifts
-from pipelines.external import conformance, inputs, losses
-from pipelines.external.folder import Results
-from pipelines.results import Restored
+from pipelines.evaluation import misalignment, results, shifts
+from pipelines.evaluation.results import Restored
+from pipelines.restoring.external import checksums, conformance, lossy_codecs
+from pipelines.restoring.external.folder import Results
 from pipelines.runtime import workers
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier
@@ -57,7 +57,7 @@ def run(arguments: Namespace) -> None:
         _check_offsets(name, external, loaded, hr)
         if external.results:
             folder = Results(
-                inputs.results_folder(external, corpus, degradation, ROOT),
+                checksums.results_folder(external, corpus, degradation, ROOT),
                 external,
                 clips,
                 hr.clips,
@@ -105,7 +105,10 @@ def _not_applicable(external: params.External, corpus: str, degradation: str) ->
     folder_per_pair = external.results and any(
         key in external.results for key in ("{corpus}", "{degradation}")
     )
-    if folder_per_pair and not inputs.results_folder(external, corpus, degradation, ROOT).exists():
+    if (
+        folder_per_pair
+        and not checksums.results_folder(external, corpus, degradation, ROOT).exists()
+    ):
         return "it has no results on this pair"
     return None
 
@@ -210,7 +213,7 @@ def _write(
             if search:
                 truth = hr.frame(lr.name, fit.spanned(lr)[index])
                 search.add(frame, truth[top:, left:][:height, :width])
-        lossy_codec = losses.lossy_codec(restored)
+        lossy_codec = lossy_codecs.lossy_codec(restored)
         colour_guesses = matching.colour_notes(restored.info, external) if restored.info else ()
         parameters: dict[str, object] = {
             "fit": asdict(layout),

@@ -6,9 +6,9 @@ import hashlib
 import os
 from pathlib import Path
 
-from pipelines.external import inputs
-from pipelines.external.command import Tool
 from pipelines.params import External
+from pipelines.restoring.external import checksums
+from pipelines.restoring.external.command import Tool
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.disk.atomic import file_name
@@ -34,8 +34,8 @@ def tool(name: str, external: External) -> Tool:
     have a Python of its own.
     """
     environment = {key: value for key, value in os.environ.items() if key not in _OURS}
-    environment["PATH"] = inputs.search_path()
-    return Tool(name, external, inputs.working_folder(external, ROOT), environment)
+    environment["PATH"] = checksums.search_path()
+    return Tool(name, external, checksums.working_folder(external, ROOT), environment)
 
 
 def log(name: str, *keys: str) -> Path:

@@ -9,7 +9,7 @@ import logging
 from argparse import Namespace
 
 from pipelines import params
-from pipelines.datasets import locations
+from pipelines.clips.datasets import locations
 from pipelines.evaluation import protocols
 from pipelines.params import controls
 from pipelines.params.cells import listed_prior_stages

@@ -6,10 +6,9 @@ import os
 from argparse import Namespace
 
 from pipelines import params
-from pipelines.compat.migration import releases
 from pipelines.runtime import experiments
 from pipelines.runtime.dependencies import fingerprints, snapshots
-from pipelines.runtime.dvc import cells_file
+from pipelines.runtime.dvc import cells_file, releases
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, main

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 
 from pipelines import params
-from pipelines.datasets.locations import how_to_get
+from pipelines.clips.datasets.locations import how_to_get
 from pipelines.runtime.dvc import sources
 from pipelines.runtime.storage import remote
 from pipelines.support import settings

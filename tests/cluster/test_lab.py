@@ -14,7 +14,8 @@ import cv2
 import pytest
 from skimage import data
 
-from pipelines import params, results, weights
+from pipelines import params, weights
+from pipelines.evaluation import results
 from tests.cluster.hosts import hosts
 from tests.cluster.lab import S3, WORKERS, Lab, lacking
 from tests.support import choices, side

@@ -11,8 +11,9 @@ import cv2
 import pytest
 from skimage import data
 
-from pipelines import params, results
+from pipelines import params
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from pipelines.evaluation.collected_scores import KnownScores
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import lineage

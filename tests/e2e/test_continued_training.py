@@ -8,7 +8,7 @@ import pytest
 import yaml
 from skimage import data
 
-from pipelines.monitoring import curves
+from pipelines.training.monitoring import curves
 from tests.support.project import workspace
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]

@@ -15,8 +15,9 @@ import pytest
 import safetensors.torch
 import torch
 
-from pipelines import networks, params, results
+from pipelines import networks, params
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from pipelines.runtime.shortcuts.fork_server import preload
 from pipelines.support.disk import digests
 from pipelines.training import state

@@ -11,8 +11,9 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines import params, results
+from pipelines import params
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from pipelines.runtime import tracking
 from tests.support import choices
 from tests.support.front_door import error

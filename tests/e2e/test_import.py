@@ -21,7 +21,7 @@ ALL = ("models", "pipelines", "stages")
 
 NETWORK = """
 from models import Network, register
-from models.parts import warp
+from models.common import warp
 
 
 @register("mine")
@@ -50,11 +50,11 @@ print(json.dumps([vsr.__file__, vsr.__version__, vsr.score(restored, truth), the
 """
 
 MODULES = {
-    "models": ("models", "models.common", "models.lite", "models.parts", "models.parts.blocks"),
-    "pipelines": ("pipelines", "pipelines.api", "pipelines.errors"),
-    "stages": ("stages", "stages.training"),
+    "models": ("models", "models.common", "models.lite", "models.common.blocks"),
+    "pipelines": ("pipelines", "pipelines.api", "pipelines.params"),
+    "stages": ("stages", "stages.train"),
 }
-"""The user's modules, by package. All are named like ours of today or of a release."""
+"""The user's modules, by package. All are named like ours."""
 
 
 def run(python, program, folder, **variables):

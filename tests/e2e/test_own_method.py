@@ -7,7 +7,7 @@ import shutil
 import pytest
 from PIL import Image
 
-from pipelines import results
+from pipelines.evaluation import results
 from pipelines.workspace import creation, studies
 from tests.support import moving
 from tests.support.own_method import shrink

@@ -22,7 +22,8 @@ from pathlib import Path
 
 import pytest
 
-from pipelines import params, results
+from pipelines import params
+from pipelines.evaluation import results
 from pipelines.runtime.reuse import freshness, held_out
 from tests.support.edited_workspace import PIECES, VALUES, State, put, put_clips, put_piece
 from tests.support.project import IDENTITY, workspace

@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from pipelines import results
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from pipelines.params import FILES
 from tests.support import choices
 from tests.support.project import IDENTITY, Project, clone, one_cluster, stage_process, wait_for

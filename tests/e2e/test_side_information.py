@@ -7,8 +7,8 @@ import cv2
 import numpy as np
 import pytest
 
-from pipelines import results
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from tests.support import side
 from tests.support.project import smallest, workspace
 

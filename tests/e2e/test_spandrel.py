@@ -7,8 +7,9 @@ import pytest
 import yaml
 from safetensors.torch import load_file
 
-from pipelines import params, results
+from pipelines import params
 from pipelines.clips.store import Store
+from pipelines.evaluation import results
 from pipelines.workspace import creation
 from tests.support.front_door import VSR, moving, put
 from tests.support.networks import spandrel_profiles

@@ -10,7 +10,7 @@ import requests
 from mlflow import MlflowClient
 
 import vsr
-from pipelines.results import load
+from pipelines.evaluation.results import load
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import tracked
 from pipelines.support.disk.digests import sha256

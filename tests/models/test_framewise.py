@@ -17,9 +17,9 @@ from models import Network
 from models.native.convolution import use_native
 from pipelines import params
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.metrics import luma, psnr
+from pipelines.clips.video.images import read_picture
+from pipelines.evaluation.metrics import luma, psnr
 from pipelines.restoring.cost import cost
-from pipelines.video.images import read_picture
 from tests.references.plain_layers import State, as_arrays, convolve, stretch
 from tests.support.networks.lively import liven
 

@@ -19,10 +19,10 @@ from torch.nn import functional as F
 import models
 from models import Network
 from pipelines import networks
+from pipelines.clips.video.images import read_picture, write_png
 from pipelines.restoring.cost import cost
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from pipelines.video.images import read_picture, write_png
 from tests.support.front_door import Done
 from tests.support.networks.lively import liven
 

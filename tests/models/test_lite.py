@@ -13,7 +13,8 @@ from models.backbones.lite import pack, rehearsal, unpack
 from models.backbones.lucas_kanade import lucas_kanade
 from models.backbones.pyramid_flow import pyramid_flow
 from models.common.resize import imresize
-from pipelines import api, synthetic, weights
+from pipelines import api, weights
+from pipelines.clips import synthetic
 from pipelines.clips.levels import to_tensor
 from pipelines.params import Parallax
 from pipelines.restoring.cost import cost

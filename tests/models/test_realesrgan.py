@@ -13,8 +13,8 @@ import torch.nn.functional as F
 
 import models
 from pipelines.clips.levels import to_tensor
+from pipelines.clips.video.images import read_picture
 from pipelines.restoring.cost import cost
-from pipelines.video.images import read_picture
 from tests.support.networks.lively import liven
 
 pytestmark = pytest.mark.usefixtures("one_thread")

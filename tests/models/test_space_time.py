@@ -15,15 +15,15 @@ from torch import Tensor
 
 import models
 from models.common.interpolation import interpolate_along_flow, interpolate_frames
-from pipelines import params, video
-from pipelines.clips import fit
+from pipelines import params
+from pipelines.clips import fit, video
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
 from pipelines.evaluation import protocols
-from pipelines.evaluation.clips import Score
+from pipelines.evaluation.pair_scores import Score
 from pipelines.params import Passes
-from pipelines.restoring.clips import Restore
 from pipelines.restoring.live import lookahead
+from pipelines.restoring.pair_worker import Restore
 from pipelines.restoring.restore import restore
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.samplers import Degraded, MetaTasks

@@ -10,7 +10,7 @@ import re
 import threading
 from urllib.parse import unquote
 
-from pipelines.datasets import motion
+from pipelines.clips.datasets import motion
 from pipelines.weights import registry
 from tests.papers import archives, random_weights
 from tests.support.project import install, wheel

@@ -15,8 +15,8 @@ import torch
 
 from models.diffusion.star import star_release
 from pipelines import params
-from pipelines.datasets import locations
-from pipelines.datasets.registry import DATASETS
+from pipelines.clips.datasets import locations
+from pipelines.clips.datasets.registry import DATASETS
 from pipelines.support.disk import digests
 from pipelines.workspace import studies
 from tests.papers import archives

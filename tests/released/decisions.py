@@ -23,12 +23,12 @@ from contextlib import chdir, closing
 from pathlib import Path
 
 from pipelines import params
-from pipelines.compat import migration
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import cells_file
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.reuse import training_plan, workspace
 from pipelines.support import checkout
+from pipelines.tools import migration
 from pipelines.workspace import creation, studies
 
 HERE = Path(__file__).parent

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import functools
 import json
-import pkgutil
 import shutil
 import tarfile
 from pathlib import Path
@@ -19,9 +18,10 @@ import torch
 
 import models
 from models.common import registry
-from pipelines import networks, params, results
+from pipelines import networks, params
 from pipelines.clips.store import Store
 from pipelines.degradations import draw, recipes
+from pipelines.evaluation import results
 from pipelines.priors import kinds
 from pipelines.restoring.speed import Speed, accelerate
 from pipelines.runtime import tracking
@@ -107,35 +107,6 @@ def test_environment_variables_stay_in_the_code() -> None:
 
 def test_runs_network_stays_in_the_stage_score() -> None:
     assert runs_network(["psnr", "lpips_alex"]) and not runs_network(["psnr", "niqe"])
-
-
-def accepts(now: list[str], released: list[str]) -> bool:
-    """Whether every call that fitted the released parameters fits today's; see `write.parameters`."""
-    old, new = ([name.rstrip("=") for name in names if name[0] != "*"] for names in (released, now))
-    known = {name.strip("*=") for name in released} <= {name.strip("*=") for name in now}
-    was_required, required = (
-        {name.lstrip("*") for name in names if name[-1] != "="} for names in (released, now)
-    )
-    return known and new[: len(old)] == old and required <= was_required
-
-
-def test_a_changed_signature_is_detected() -> None:
-    assert accepts(["a=", "b=", "c=", "d=", "*e="], ["a", "b=", "*c="])
-    for now in ["a"], ["a", "b"], ["b=", "a"], ["a", "*b="], ["a", "b=", "*c"], ["a", "c=", "b="]:
-        assert not accepts(now, ["a", "b="]), now
-
-
-@each_release
-def test_python_names_stay_with_their_parameters(release: str) -> None:
-    broken = []
-    for name, released in surface(release)["python"].items():
-        try:
-            now = write.parameters(pkgutil.resolve_name(name))
-        except (ImportError, AttributeError):
-            broken.append(f"{name} is gone")
-        else:
-            broken += [] if accepts(now, released) else [f"{name} took {released} and takes {now}"]
-    assert broken == []
 
 
 def test_the_first_names_of_degradations_mean_what_they_meant() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 from functools import cache
 
-from pipelines import results
+from pipelines.evaluation import results
 from pipelines.params import Params, references
 from tests.support import choices
 

@@ -13,9 +13,9 @@ import numpy as np
 import pandas as pd
 from PIL import Image
 
+from pipelines.evaluation.results import load
 from pipelines.params import Params
 from pipelines.report.render import page as report
-from pipelines.results import load
 from tests.support import choices
 
 HOSTILE = "<img src=x onerror=alert(1)>&\"'|/*_$x$"

@@ -12,7 +12,7 @@ from typing import Any
 import imageio_ffmpeg
 import numpy as np
 
-from pipelines import video
+from pipelines.clips import video
 
 FFMPEG = imageio_ffmpeg.get_ffmpeg_exe()
 SIZE = (64, 96)

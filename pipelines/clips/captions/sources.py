@@ -12,14 +12,13 @@ from functools import cache
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from pipelines import video
-from pipelines.clips import lists, places
+from pipelines.clips import lists, places, video
 from pipelines.clips.captions import table
-from pipelines.clips.corpora.clips import SourceClip, for_each, listed
-from pipelines.clips.corpora.own import SEPARATOR
+from pipelines.clips.corpora.own_footage import SEPARATOR
+from pipelines.clips.corpora.source_clips import SourceClip, for_each, listed
+from pipelines.clips.video.images import PICTURES
 from pipelines.params.corpora import BESIDE, Captioned, Corpus
 from pipelines.support.errors import VSRError
-from pipelines.video.images import PICTURES
 
 log = logging.getLogger(__name__)
 

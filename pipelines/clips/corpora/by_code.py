@@ -20,7 +20,7 @@ import numpy as np
 
 from pipelines import params
 from pipelines.clips.captions.sources import tidy
-from pipelines.clips.corpora.clips import FRAMES_FPS, OwnFiles, SourceClip, for_each, listed
+from pipelines.clips.corpora.source_clips import FRAMES_FPS, OwnFiles, SourceClip, for_each, listed
 from pipelines.clips.frame_batches import batches
 from pipelines.clips.places import Folder
 from pipelines.clips.side import columns

@@ -11,11 +11,18 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import cast
 
-from pipelines import params, video
-from pipelines.clips import fit, matching
-from pipelines.clips.corpora import own
-from pipelines.clips.corpora.clips import Frames, SourceClip, Video, for_each, frame_numbers, listed
+from pipelines import params
+from pipelines.clips import fit, matching, video
+from pipelines.clips.corpora import own_footage
 from pipelines.clips.corpora.registry import register
+from pipelines.clips.corpora.source_clips import (
+    Frames,
+    SourceClip,
+    Video,
+    for_each,
+    frame_numbers,
+    listed,
+)
 from pipelines.clips.places import Place
 from pipelines.clips.side.paths import SidePaths
 from pipelines.params.alignment import Aligned
@@ -200,7 +207,7 @@ def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) 
         listed_in=corpus.listed_in,
     )
     source_clips = []
-    for clip in own.clips(footage, place, flat_is_clip=one_clip, side_paths=side_paths):
+    for clip in own_footage.clips(footage, place, flat_is_clip=one_clip, side_paths=side_paths):
         if isinstance(clip.location, Video):
             clip = replace(
                 clip, location=replace(clip.location, matrix=entry.matrix, levels=entry.range)

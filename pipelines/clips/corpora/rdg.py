@@ -19,12 +19,18 @@ import numpy as np
 
 from pipelines import params
 from pipelines.clips import gbuffers
-from pipelines.clips.corpora.clips import Frames, SourceClip, for_each, numbering_fault, png_names
 from pipelines.clips.corpora.registry import register
+from pipelines.clips.corpora.source_clips import (
+    Frames,
+    SourceClip,
+    for_each,
+    numbering_fault,
+    png_names,
+)
 from pipelines.clips.places import Place
 from pipelines.clips.store import Frame
+from pipelines.clips.video import exr
 from pipelines.support.errors import VSRError
-from pipelines.video import exr
 
 FPS = 24.0
 HR, LR, IMAGE = "GT", "X4LR", "Image"

@@ -15,9 +15,9 @@ from typing import NamedTuple
 
 from pipelines import params
 from pipelines.clips import database
-from pipelines.clips.corpora.clips import SourceClip, png_names
-from pipelines.clips.corpora.published import Release, Shape, check
+from pipelines.clips.corpora.official_lists import Release, Shape, check
 from pipelines.clips.corpora.registry import register
+from pipelines.clips.corpora.source_clips import SourceClip, png_names
 from pipelines.clips.places import Place
 from pipelines.support.errors import VSRError
 

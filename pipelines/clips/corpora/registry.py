@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeVar
 
-from pipelines.clips.corpora.clips import SourceClip
+from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.params.corpora import Described
 
 Layout = Callable[..., list[SourceClip]]

@@ -7,13 +7,12 @@ from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 from typing import TypeVar
 
-from pipelines import video
-from pipelines.clips import lists
-from pipelines.clips.corpora.clips import listed
+from pipelines.clips import lists, video
+from pipelines.clips.corpora.source_clips import listed
 from pipelines.clips.places import Folder, Place
+from pipelines.clips.video.images import PICTURES
 from pipelines.params.corpora import Described, OwnClips
 from pipelines.support.errors import VSRError
-from pipelines.video.images import PICTURES
 
 log = logging.getLogger(__name__)
 

@@ -11,9 +11,9 @@ from collections.abc import Mapping
 
 from pipelines import params
 from pipelines.clips.corpora import reds
-from pipelines.clips.corpora.clips import FRAMES_FPS, SourceClip
-from pipelines.clips.corpora.published import Release, Shape, Uniform, check
+from pipelines.clips.corpora.official_lists import Release, Shape, Uniform, check
 from pipelines.clips.corpora.registry import register
+from pipelines.clips.corpora.source_clips import FRAMES_FPS, SourceClip
 from pipelines.clips.places import Place, map_concurrently
 from pipelines.support.errors import VSRError
 

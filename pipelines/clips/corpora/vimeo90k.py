@@ -14,9 +14,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from pipelines import params
-from pipelines.clips.corpora.clips import FRAMES_FPS, Frames, SourceClip
-from pipelines.clips.corpora.published import Shape, listed_clips
+from pipelines.clips.corpora.official_lists import Shape, listed_clips
 from pipelines.clips.corpora.registry import register
+from pipelines.clips.corpora.source_clips import FRAMES_FPS, Frames, SourceClip
 from pipelines.clips.lists import numbered_clips
 from pipelines.clips.places import Place, map_concurrently
 from pipelines.support.errors import VSRError

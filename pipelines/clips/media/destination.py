@@ -11,13 +11,13 @@ from pathlib import Path
 
 import numpy as np
 
-from pipelines import video
+from pipelines.clips import video
 from pipelines.clips.media.source import Footage
+from pipelines.clips.video import image_metadata
+from pipelines.clips.video.frames import subsampling
+from pipelines.clips.video.images import PICTURES, check_writable, write_image, write_png
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
-from pipelines.video import image_metadata
-from pipelines.video.frames import subsampling
-from pipelines.video.images import PICTURES, check_writable, write_image, write_png
 
 
 @dataclass(frozen=True)

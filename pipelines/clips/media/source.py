@@ -14,16 +14,15 @@ from typing import Literal
 
 import numpy as np
 
-from pipelines import video
-from pipelines.clips import database, discovery
-from pipelines.clips.corpora import own
-from pipelines.clips.corpora.clips import FRAMES_FPS, Frames, frame_names, is_sequence
+from pipelines.clips import database, discovery, video
+from pipelines.clips.corpora import own_footage
+from pipelines.clips.corpora.source_clips import FRAMES_FPS, Frames, frame_names, is_sequence
 from pipelines.clips.places import Folder, Place
 from pipelines.clips.read_ahead import read_ahead
+from pipelines.clips.video.fields import Fields
+from pipelines.clips.video.images import PICTURES, decode_picture
+from pipelines.clips.video.transparency import Alpha, grey_alpha, visible_colours
 from pipelines.support.errors import VSRError
-from pipelines.video.fields import Fields
-from pipelines.video.images import PICTURES, decode_picture
-from pipelines.video.transparency import Alpha, grey_alpha, visible_colours
 
 log = logging.getLogger(__name__)
 
@@ -222,7 +221,7 @@ def open_source(
             if clip.files is None:
                 clips[name] = _open_video(name, path / clip.path, alone, reading)
             else:
-                frames = own.frames(clip.place, list(clip.files), reading.partial)
+                frames = own_footage.frames(clip.place, list(clip.files), reading.partial)
                 clips[name] = _open_frames(name, path / clip.path, frames, alone, reading)
         except VSRError as error:
             if reading.photographs and _are_photographs(clip):
@@ -248,7 +247,7 @@ def holds_images(path: Path, reading: Reading) -> bool:
         for name in entries.files
         if not any(fnmatchcase(name, pattern) for pattern in reading.exclude)
     ]
-    return not entries.folders and own.differ_in_size(Folder(path), files)
+    return not entries.folders and own_footage.differ_in_size(Folder(path), files)
 
 
 def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[str, Footage]:
@@ -268,7 +267,7 @@ def _open_each_image(
 ) -> dict[str, Footage]:
     """Open each image of one folder below `path` as a clip; see `open_source` for `failures`."""
     clips = {}
-    for stem, file in own.images(folder.place, folder.files or ()).items():
+    for stem, file in own_footage.images(folder.place, folder.files or ()).items():
         name = f"{folder.name}/{stem}" if folder.name else stem
         try:
             clips[name] = _open_frames(

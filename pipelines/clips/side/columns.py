@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 import numpy as np
 
-from pipelines.clips.corpora.clips import SideFiles
+from pipelines.clips.corpora.source_clips import SideFiles
 from pipelines.clips.side import formats
 from pipelines.clips.store import Frame
 from pipelines.params.priors import MAX_MASKS

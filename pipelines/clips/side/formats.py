@@ -8,8 +8,8 @@ import tokenize
 import cv2
 import numpy as np
 
+from pipelines.clips.video.images import read_header
 from pipelines.support.errors import VSRError
-from pipelines.video.images import read_header
 
 FLO_TAG = b"PIEH"
 """The first bytes of Middlebury's format for flow (vision.middlebury.edu/flow/data)."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import combinations
 from pathlib import PurePosixPath
 
-from pipelines.clips.corpora.clips import (
+from pipelines.clips.corpora.source_clips import (
     Frames,
     SideFiles,
     SideLayout,

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     import numpy as np
     from numpy.random import Generator
 
-    from pipelines import video
+    from pipelines.clips import video
     from pipelines.degradations.streams import Stream
 
 
@@ -118,7 +118,7 @@ def check(ops: Iterable[str]) -> None:
     Raises:
         VSRError: one is missing; the message says how to install it.
     """
-    from pipelines import video
+    from pipelines.clips import video
 
     for step in map(step_class, ops):
         if issubclass(step, Codec):
@@ -145,8 +145,8 @@ def compress(
     """
     import numpy as np
 
-    from pipelines import video
-    from pipelines.video.frames import subsampling
+    from pipelines.clips import video
+    from pipelines.clips.video.frames import subsampling
 
     pixel_format: video.PixelFormat = step.get("pixel_format") or "yuv420p"
     frames = iter(frames)

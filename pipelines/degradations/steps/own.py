@@ -1,6 +1,6 @@
 """The step that runs a user's function or class; see docs/own-code.md.
 
-This file has its schema and draws. `degradations/own.py` applies it to frames.
+This file has its schema and draws. `degradations/own_step.py` applies it to frames.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class OwnStep(BaseStep, OwnCode):
     scale: Factor = 1
     """The factor by which the code downscales frames."""
 
-    trial = "pipelines.degradations.own:try_step"
+    trial = "pipelines.degradations.own_step:try_step"
     whole_clip = True  # its state and its random draws continue from frame to frame
     adds_noise = True  # it may, so the severity has to estimate the noise
 
@@ -103,9 +103,9 @@ class OwnStep(BaseStep, OwnCode):
 
     @classmethod
     def apply_to_stream(cls, entry: Entry, stream: Stream) -> Stream:
-        from pipelines.degradations import own
+        from pipelines.degradations import own_step
 
-        return stream.with_frames(own.degrade_frames(entry, stream.frames()))
+        return stream.with_frames(own_step.degrade_frames(entry, stream.frames()))
 
     def scale_after(self, before: Scale) -> Scale:
         return before[0] * self.scale, before[1] * self.scale

@@ -7,9 +7,7 @@ from typing import Any
 
 from pipelines.graph.kind import Entry, Input, Output, Param, Role, StageKind, naming
 from pipelines.graph.study import Study, local_footage
-
-RELEASE = "0.10"
-"""This release. dvc.yaml passes it to the stage `code`, so that dvc.lock records it too."""
+from pipelines.support.checkout import RELEASE
 
 CODE = StageKind(
     name="code",

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import pkgutil
 from collections.abc import Mapping
 from typing import Any
 
-from pipelines import params
+from pipelines import degradations, params
 from pipelines.graph.kind import Input, Output, Param, Read, code, naming
 from pipelines.graph.run import Run
 
@@ -33,5 +34,11 @@ PASSES = Param("tests.corpora.${item.corpus}.passes", schema=params.Passes, redu
 _OF_PROFILES = (
     "in the fingerprint of each profile that degrades clips in training or adapts to them"
 )
-IN_PROFILES = {"pipelines.degradations": _OF_PROFILES, "pipelines.video": _OF_PROFILES}
+# Restoring itself runs the estimator of blur kernels, so `estimation` is not left out.
+_DEGRADING = [
+    module.name
+    for module in pkgutil.iter_modules(degradations.__path__, "pipelines.degradations.")
+    if module.name != "pipelines.degradations.estimation"
+]
+IN_PROFILES = dict.fromkeys([*_DEGRADING, "pipelines.clips.video"], _OF_PROFILES)
 """For `leaves_out` of the stages that train or run a network, whose keys cover its profile's code."""

@@ -11,6 +11,7 @@ from types import MappingProxyType
 from rich.console import Group
 from rich.text import Text
 
+from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis import facts, gains, tables, titles
 from pipelines.report.analysis.overview import by_clip, difference
@@ -24,7 +25,6 @@ from pipelines.report.analysis.statistics import (
 )
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
-from pipelines.results import Cell, Scores
 from pipelines.support.console.notes import briefly as briefly
 
 QUESTION = (

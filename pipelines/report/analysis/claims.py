@@ -8,10 +8,10 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import product
 from statistics import fmean
 
+from pipelines.evaluation.results import FAILED_TRAINING, Cell
 from pipelines.params import Claim, Params, controls
 from pipelines.report.analysis import facts, overview, statistics, tables
 from pipelines.report.analysis.statistics import Difference
-from pipelines.results import FAILED_TRAINING, Cell
 from pipelines.support.console.notes import counted
 
 CONFIRMED, NOT_SIGNIFICANT, CONTRADICTED = "confirmed", "not significant", "contradicted"

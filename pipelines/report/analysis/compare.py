@@ -14,14 +14,14 @@ from dataclasses import asdict, dataclass, field
 from rich.table import Table
 from rich.text import Text
 
-from pipelines import metrics as registry
+from pipelines.evaluation import metrics as registry
 from pipelines.evaluation import protocols
+from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis import statistics, tables, titles
 from pipelines.report.analysis.facts import significant
 from pipelines.report.analysis.overview import difference
 from pipelines.report.analysis.statistics import Difference, Spread
-from pipelines.results import Cell, Scores
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.spreadsheets import as_text
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pipelines import weights
+from pipelines.evaluation.results import MEASURED, Cell, Cost, Timing, read_measured
 from pipelines.params import (
     Dis,
     Experiment,
@@ -31,7 +32,6 @@ from pipelines.report.analysis import tables
 from pipelines.report.papers.citations import TEST_SETS, test_set
 from pipelines.report.papers.comparable import comparable
 from pipelines.report.papers.published import Published, headline
-from pipelines.results import MEASURED, Cell, Cost, Timing, read_measured
 from pipelines.support.console.notes import counted
 
 

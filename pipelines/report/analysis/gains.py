@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import tables, titles
 from pipelines.report.analysis.tables import Pair
-from pipelines.results import Cell
 
 
 @dataclass(frozen=True)

@@ -7,9 +7,9 @@ import io
 from collections import defaultdict
 from collections.abc import Iterable
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import tables
-from pipelines.results import Cell
 from pipelines.support.spreadsheets import as_text
 
 COLUMNS = ("method", "test pair", "outdated scores", "reason", "to renew it")

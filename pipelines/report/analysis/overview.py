@@ -7,11 +7,11 @@ from dataclasses import dataclass, replace
 
 import pandas as pd
 
+from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis import tables
 from pipelines.report.analysis.statistics import Difference, Spread, over_seeds, paired
 from pipelines.report.analysis.tables import Group, Heading, Pair, Place, Row
-from pipelines.results import Cell, Scores
 from pipelines.support.spreadsheets import as_text
 
 

@@ -7,9 +7,9 @@ from itertools import product
 from pathlib import Path
 
 from pipelines.clips.store import Store
+from pipelines.evaluation.results import DEFERRED, Cell
 from pipelines.params import Params, entry
 from pipelines.report.analysis import tables
-from pipelines.results import DEFERRED, Cell
 from pipelines.support.errors import VSRError
 
 

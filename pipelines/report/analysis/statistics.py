@@ -12,8 +12,8 @@ from typing import Literal
 
 from scipy.special import stdtrit
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params, controls
-from pipelines.results import Cell
 from pipelines.support.errors import VSRError
 from pipelines.support.excerpt_names import video_and_frame
 

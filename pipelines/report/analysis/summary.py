@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import answer, gains, titles
 from pipelines.report.analysis.answer import Answer, Contender
 from pipelines.report.analysis.statistics import FEWEST
 from pipelines.report.analysis.tables import Heading
-from pipelines.results import Cell
 from pipelines.support.console.notes import briefly, counted
 
 BEST = "★"

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
+from pipelines.evaluation.results import Restored
 from pipelines.params import FILES, External, Params, yaml_files
 from pipelines.report.analysis import recipes
-from pipelines.results import Restored
 from pipelines.support import checkout
 from pipelines.weights.catalogue import SHIPPED
 

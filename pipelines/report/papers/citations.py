@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from pipelines.clips.corpora import reds, testsets, vimeo90k
-from pipelines.clips.corpora.published import Uniform
+from pipelines.clips.corpora.official_lists import Uniform
 
 
 @dataclass(frozen=True)

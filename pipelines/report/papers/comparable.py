@@ -9,10 +9,10 @@ from typing import Any
 from pipelines import weights
 from pipelines.clips.corpora import vimeo90k
 from pipelines.evaluation import protocols
+from pipelines.evaluation.results import Cell
 from pipelines.params.methods import published_profile
 from pipelines.report.analysis.titles import NETWORKS
 from pipelines.report.papers.citations import CONVENTIONS, TEST_SETS, Convention, test_set
-from pipelines.results import Cell
 
 Methods = Mapping[str, Container[str]]
 """The profiles of each method, as in recipes/methods.yaml."""

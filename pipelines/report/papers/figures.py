@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from pipelines import weights
 from pipelines.evaluation import protocols
+from pipelines.evaluation.results import Restored
 from pipelines.report.papers import published
 from pipelines.report.papers.citations import TEST_SETS, test_set
-from pipelines.results import Restored
 
 UNITS = {"1e-3": "10⁻³"}  # published spelling -> spelling in the metric registry
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import PurePosixPath
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.papers.citations import test_set
-from pipelines.results import Cell
 
 CHECKPOINTS = {
     "vrt": {"reds4": "002_VRT_videosr_bi_REDS_16frames.pth"},

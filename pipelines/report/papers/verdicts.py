@@ -7,13 +7,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal, get_args
 
-from pipelines import metrics
-from pipelines.evaluation import protocols
+from pipelines.evaluation import metrics, protocols
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.papers import figures, rivals
 from pipelines.report.papers.comparable import comparable, other_setting
 from pipelines.report.papers.figures import Figure
-from pipelines.results import Cell
 
 Kind = Literal["reproduced", "differs", "not comparable"]
 
@@ -159,7 +158,7 @@ def count(found: Sequence[Verdict]) -> str:
 
 def _figures(cell: Cell, protocol: str, metric: str) -> list[Figure]:
     """The published figures for a result's metric that are in the same unit as ours."""
-    known = metrics.METRICS.get(metric) or metrics.own.defined().get(metric)
+    known = metrics.METRICS.get(metric) or metrics.own_metric.defined().get(metric)
     return [
         figure
         for figure in figures.of_result(cell, protocol, metric)

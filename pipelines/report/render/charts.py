@@ -27,11 +27,11 @@ from matplotlib.ticker import (
     NullLocator,
 )
 
-from pipelines.monitoring import Points
+from pipelines.evaluation.results import Cell
 from pipelines.report.analysis import colours
 from pipelines.report.analysis.families import Family
 from pipelines.report.analysis.tables import Heading, Pair, heading
-from pipelines.results import Cell
+from pipelines.training.monitoring import Points
 
 COLOURS = 7
 """Number of colours that the page defines, `--c0` (grey) to `--c6`, as for verdicts.

@@ -13,9 +13,9 @@ from pathlib import Path
 from matplotlib import font_manager
 from PIL import Image, ImageDraw, ImageFont, ImageOps
 
+from pipelines.clips.excerpts import store_record
+from pipelines.clips.excerpts.record import REASONS
 from pipelines.clips.store import MANIFEST, Clip, Store
-from pipelines.excerpts import summary
-from pipelines.excerpts.record import REASONS
 from pipelines.params import Footage, Params
 from pipelines.report.analysis.statistics import FEWEST
 from pipelines.report.render import fonts
@@ -30,7 +30,7 @@ FOLDER = "excerpts"
 
 _MOST = 24
 """The most excerpts that are shown of each split."""
-_TILE = (192, summary.STILL_HEIGHT)
+_TILE = (192, store_record.STILL_HEIGHT)
 _COLUMNS, _GAP, _LINE = 8, 8, 16
 
 
@@ -77,14 +77,14 @@ def of_corpora(params: Params, root: Path) -> list[ContactSheet]:
         if isinstance(corpus, Footage) and corpus.excerpts and (path / MANIFEST).is_file():
             try:
                 store = Store(path)
-                if chosen := summary.of_store(store):
+                if chosen := store_record.of_store(store):
                     sheets.append(_of_store(name, store, chosen))
             except VSRError as error:
                 log.warning("The report shows no excerpts of %s: %s", name, error)
     return sheets
 
 
-def _of_store(name: str, store: Store, chosen: summary.Summary) -> ContactSheet:
+def _of_store(name: str, store: Store, chosen: store_record.Summary) -> ContactSheet:
     kept, counts = [], []
     for split in "train", "validation", "test":
         if clips := [clip for clip in store.clips.values() if clip.attributes.split == split]:

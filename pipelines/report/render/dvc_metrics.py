@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from pipelines.monitoring import Points
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.results import Cell
+from pipelines.training.monitoring import Points
 
 VALIDATION = "validation_psnr"
 """The key of the validation score, here and in the record of a trained network."""

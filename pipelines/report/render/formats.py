@@ -9,8 +9,9 @@ from rich.console import Console, Group
 from rich.table import Table as RichTable
 from rich.text import Text
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import answer, footage, summary
+from pipelines.report.analysis import answer, footage_ranking, summary
 from pipelines.report.analysis.tables import Entry, Place, Row, Table, named, suite
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.papers import verdicts
@@ -18,7 +19,6 @@ from pipelines.report.render import rankings
 from pipelines.report.render import summary as summary_table
 from pipelines.report.render.markdown_text import escape as escape
 from pipelines.report.render.markdown_text import grid as grid
-from pipelines.results import Cell
 
 
 def markdown(table: Table) -> str:
@@ -249,7 +249,7 @@ def show_rankings(params: Params, cells: Sequence[Cell], console: Console) -> No
 
 def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> None:
     """Print the best methods for the user's footage, and the table of gains."""
-    for_footage = footage.answers(params, cells)
+    for_footage = footage_ranking.answers(params, cells)
     summaries = summary.summaries(params, cells)
     all_rankings = [item.found for item in for_footage]
     for table in summaries:
@@ -259,7 +259,7 @@ def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> Non
         console.print(Text(caveat, style="bold"))
         console.print()
     for item in for_footage:
-        console.print(footage.terminal(item, console.width))
+        console.print(footage_ranking.terminal(item, console.width))
         console.print()
     for table in summaries:
         console.print(summary_table.terminal(table, console.width))

@@ -17,11 +17,11 @@ from matplotlib import style
 from matplotlib.figure import Figure
 
 from pipelines.clips.store import MANIFEST, Store
+from pipelines.evaluation.results import Cell
 from pipelines.params import RENDERED, Params
 from pipelines.priors.picture import colour_wheel, flow_colours, masks_overlay
 from pipelines.report.analysis import titles
 from pipelines.report.render.pictures import Picture, lossless
-from pipelines.results import Cell
 from pipelines.support.console.notes import counted
 from pipelines.support.errors import VSRError
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from pipelines.evaluation.results import FAILED_TRAINING, LOSSY, MISALIGNED
 from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
 from pipelines.report.analysis.titles import with_key
 from pipelines.report.render import latex_text
 from pipelines.report.render.latex_text import escape as escape
-from pipelines.results import FAILED_TRAINING, LOSSY, MISALIGNED
 
 _MARKS = {
     PARTIAL: r"$^\dagger$",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from pipelines.report.analysis import facts, footage, titles
+from pipelines.report.analysis import facts, footage_ranking, titles
 from pipelines.report.analysis.recipes import Item
 from pipelines.report.render import claims, formats, summary
 from pipelines.report.render.formats import escape
@@ -92,8 +92,8 @@ def _own_footage(content: Content) -> list[str]:
             _paragraph(ranking.about_time()),
         ]
         if ranking.corpus:
-            clips = _table(footage.CLIP_COLUMNS, ranking.clip_rows(), numbers=5)
-            parts += [clips, footage.DISTANCE + "\n"]
+            clips = _table(footage_ranking.CLIP_COLUMNS, ranking.clip_rows(), numbers=5)
+            parts += [clips, footage_ranking.DISTANCE + "\n"]
     return parts
 
 

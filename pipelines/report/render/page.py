@@ -14,7 +14,7 @@ from typing import Any
 from markupsafe import Markup
 
 from pipelines.evaluation import leaks
-from pipelines.monitoring import Points, curves
+from pipelines.evaluation.results import Cell, current, load
 from pipelines.params import Params, splits
 from pipelines.report.analysis import (
     answer,
@@ -22,7 +22,7 @@ from pipelines.report.analysis import (
     colours,
     facts,
     families,
-    footage,
+    footage_ranking,
     outdated,
     overview,
     statistics,
@@ -46,8 +46,8 @@ from pipelines.report.render.latex import latex
 from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
 from pipelines.report.viewers import preferences
-from pipelines.results import Cell, current, load
 from pipelines.support.disk.atomic import atomic_folder
+from pipelines.training.monitoring import Points, curves
 
 Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
 """Test pairs, each with its applicable results in the order of the methods."""
@@ -274,9 +274,9 @@ def _content(
         "claim_method": claims.METHOD,
         "claim_holm": claims.HOLM,
         "forest": forest.plot(findings),
-        "footage": footage.answers(params, cells),
-        "clip_columns": footage.CLIP_COLUMNS,
-        "distance": footage.DISTANCE,
+        "footage": footage_ranking.answers(params, cells),
+        "clip_columns": footage_ranking.CLIP_COLUMNS,
+        "distance": footage_ranking.DISTANCE,
         "answers": rankings,
         "answer_groups": groups,
         "summaries": summaries,

@@ -16,11 +16,11 @@ from numpy.typing import NDArray
 from PIL import Image
 
 from pipelines.evaluation.pictures import FILMED, PANE_HEIGHT, PANE_WIDTH
+from pipelines.evaluation.results import VIDEO, Cell
 from pipelines.params import Params
 from pipelines.report.analysis.samples import read
 from pipelines.report.analysis.tables import Pair
 from pipelines.report.analysis.titles import title
-from pipelines.results import VIDEO, Cell
 from pipelines.support.colour import LUMA
 
 Picture = NDArray[np.uint8]

@@ -13,12 +13,12 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Step
 from pipelines.report.analysis import answer, facts, recipes, tables
 from pipelines.report.analysis.answer import Answer, Contender
 from pipelines.report.analysis.statistics import FEWEST, LEVEL
 from pipelines.report.analysis.terminal_table import glossary, terminal_table
-from pipelines.results import Cell
 
 BEST, MAYBE_EQUAL, WORSE, RECOMMENDED = "best", "maybe equal", "worse", "recommended"
 """The words for a method's place on a test pair."""

@@ -17,11 +17,11 @@ from matplotlib.textpath import text_to_path
 
 from pipelines.clips import fit
 from pipelines.clips.store import Store
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params, entry
 from pipelines.report.analysis import restored, titles
 from pipelines.report.analysis.tables import Heading
 from pipelines.report.render import fonts, pictures
-from pipelines.results import Cell
 from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)

@@ -7,15 +7,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from pipelines.clips.store import Store
+from pipelines.clips.video.images import encode_png
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import restored
 from pipelines.report.render import pictures, templates
 from pipelines.report.viewers import votes
-from pipelines.results import Cell
 from pipelines.support.disk import digests
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
-from pipelines.video.images import encode_png
 
 log = logging.getLogger(__name__)
 

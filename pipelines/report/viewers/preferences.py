@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 import pandas as pd
 
 from pipelines.clips.store import MANIFEST, Store
+from pipelines.evaluation.results import Cell, current
 from pipelines.params import Params
 from pipelines.report.analysis import tables
 from pipelines.report.viewers import votes
 from pipelines.report.viewers.votes import Stimulus
-from pipelines.results import Cell, current
 from pipelines.support.console.notes import briefly
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 
 from pydantic import TypeAdapter
 
-from pipelines.results import Record
+from pipelines.evaluation.results import Record
 from pipelines.support.checkout import VOTES
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError

@@ -1,8 +1,8 @@
 """Measures a network's latency, throughput, memory and delay."""
 
 from pipelines.restoring.measure.calls import Calls, call_times, frame_times, prepare
-from pipelines.restoring.measure.clips import Footage, footage, of_corpus
 from pipelines.restoring.measure.memory import TRIAL, memory_per_pixel
+from pipelines.restoring.measure.timed_clips import Footage, footage, of_corpus
 from pipelines.restoring.measure.timing import (
     ATTEMPTS,
     FRAMES,

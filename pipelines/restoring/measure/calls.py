@@ -14,7 +14,7 @@ from models import Network
 from pipelines.clips.levels import to_tensor
 from pipelines.params import Passes
 from pipelines.priors import kinds
-from pipelines.restoring.measure.clips import Footage, random_priors
+from pipelines.restoring.measure.timed_clips import Footage, random_priors
 from pipelines.restoring.restore import (
     OnlineRunner,
     Runner,

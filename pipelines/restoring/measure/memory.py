@@ -13,7 +13,7 @@ from pipelines.params import Passes
 from pipelines.restoring.measure.calls import (
     prepare,
 )
-from pipelines.restoring.measure.clips import Footage
+from pipelines.restoring.measure.timed_clips import Footage
 from pipelines.restoring.passes import chunks_of
 from pipelines.restoring.restore import (
     carries_state,

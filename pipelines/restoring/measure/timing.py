@@ -25,6 +25,7 @@ from models.common.registry import takes_shortcuts
 from models.native import routine
 from pipelines import networks, params
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
+from pipelines.evaluation.results import Timing
 from pipelines.params import Adaptation, Passes
 from pipelines.priors import computed, kinds
 from pipelines.restoring.adaptation import adaptation_range, adapted
@@ -36,14 +37,13 @@ from pipelines.restoring.measure.calls import (
     prepare,
     synchronise,
 )
-from pipelines.restoring.measure.clips import Footage, random_priors
 from pipelines.restoring.measure.disturbance import Watch
 from pipelines.restoring.measure.memory import PeakMemory
+from pipelines.restoring.measure.timed_clips import Footage, random_priors
 from pipelines.restoring.passes import chunks_of
 from pipelines.restoring.restore import (
     restore,
 )
-from pipelines.results import Timing
 
 WARM_UP = {"cpu": 1, "cuda": 10}
 """The number of warm-up passes by device, in which libraries choose kernels and clocks rise.

@@ -9,7 +9,7 @@ from pipelines.graph.registry import kind_of_module
 from pipelines.params import Choice, Profile, Step
 from pipelines.runtime.dependencies.imports import file_of, follow
 
-PARALLAX = "pipelines.synthetic"
+PARALLAX = "pipelines.clips.synthetic"
 DEGRADATIONS = "pipelines.degradations"
 
 _OF_NETWORKS = (
@@ -37,7 +37,6 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.disk.digests": "every implementation of SHA-256 gives the same hash",
     "pipelines.support.disk.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
-    "pipelines.compat": "aliases of moved modules, and migrations",
     "pipelines.graph": "declares the stages, and decides which work is reused",
     "pipelines.own_code.file_names": "names the files that a user's code uses",
     "pipelines.own_code.interception": "reports the files that a user's code uses",
@@ -49,8 +48,8 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.weights.pretrained": "finds pretrained parts, whose SHA-256 the networks contain",
     "pipelines.restoring.forecast": "messages",
     "pipelines.runtime": "decides where and when the work runs",
-    "pipelines.monitoring.progress": "messages and curves",
-    "pipelines.monitoring.system": "the load of the machine, for MLflow",
+    "pipelines.training.monitoring.reporter": "messages and curves",
+    "pipelines.training.monitoring.system": "the load of the machine, for MLflow",
     "pipelines.support.disk.atomic": "decides when outputs are published, not what they contain",
     "pipelines.support.console.exits": "messages",
     "pipelines.support.console.logs": "messages",

@@ -16,7 +16,6 @@ from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
-from pipelines.compat import moved
 from pipelines.runtime.dependencies import syntax, wording
 from pipelines.runtime.dependencies.syntax import ALL, Syntax
 from pipelines.support.disk import atomic
@@ -60,7 +59,7 @@ def follow(
     """Find the files of a module and of all project modules that it uses, directly or indirectly.
 
     Their parent packages are included. If a package only re-exports names, as
-    `pipelines.video` does, only the modules behind the names in use are followed.
+    `pipelines.clips.video` does, only the modules behind the names in use are followed.
 
     Args:
         module: the dotted name, e.g. `stages.train`.
@@ -104,12 +103,8 @@ def follow(
 
 @cache
 def _own_names(name: str) -> list[str]:
-    """List a dotted name's parent packages and then the name, with moved modules renamed.
-
-    The list is empty for a name outside this project.
-    """
-    names = with_packages(moved.current(name)) if name.partition(".")[0] in PACKAGES else ()
-    return [each for each in names if each != "models.parts"]
+    """List a dotted name's parent packages and then the name; nothing for a name outside this project."""
+    return list(with_packages(name)) if name.partition(".")[0] in PACKAGES else []
 
 
 def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:

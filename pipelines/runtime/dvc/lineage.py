@@ -2,7 +2,7 @@
 
 The run key (`graph/key.py`) names the work folder, the Ray Train run and the MLflow run, so an
 interrupted stage resumes its own work and never that of another version. A training also finds
-checkpoints by the key of its work, which fewer edits change: see `reuse/progress.py`.
+checkpoints by the key of its work, which fewer edits change: see `reuse/usable_checkpoints.py`.
 
 A stage records its inputs when it starts and checks them twice: before it publishes its outputs
 (`verify`), and as its last step (`verify_outputs`, which deletes them on a mismatch). DVC makes no

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from pipelines.datasets import locations
+from pipelines.clips.datasets import locations
 from pipelines.graph.registry import kind_writing
 from pipelines.graph.study import checksum_file as checksum_file
 from pipelines.graph.study import local_footage

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
-from pipelines.datasets.locations import how_to_get
+from pipelines.clips.datasets.locations import how_to_get
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.graph.stage_name import StageName

@@ -11,10 +11,10 @@ from typing import Literal
 
 import numpy as np
 
-from pipelines.monitoring import Points
-from pipelines.monitoring.progress import Tracker
 from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
+from pipelines.training.monitoring import Points
+from pipelines.training.monitoring.reporter import Tracker
 
 Kind = Literal["curves", "images"]
 RETRY_SECONDS = 60.0

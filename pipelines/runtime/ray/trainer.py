@@ -32,8 +32,6 @@ from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedErr
 from ray.train.torch import TorchTrainer
 
 from models.checkpoints import FROZEN
-from pipelines.monitoring import Images, Metrics, system
-from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule, Training
 from pipelines.runtime import ledger, shortcuts
 from pipelines.runtime.ray import devices_used, gpus, worker_calls
@@ -63,6 +61,8 @@ from pipelines.support.machine.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.failures import margins
 from pipelines.training.loop import Task, fit
+from pipelines.training.monitoring import Images, Metrics, system
+from pipelines.training.monitoring.reporter import Tracker, TrainingLog
 from pipelines.training.state import Checkpoints, State, is_damaged, newest
 from pipelines.training.validation import split_of
 

@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from pipelines.monitoring import Images, Points, system
 from pipelines.runtime.periodic import repeating
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.outbox import Outbox
+from pipelines.training.monitoring import Images, Points, system
 
 
 @dataclass

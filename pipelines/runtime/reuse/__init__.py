@@ -13,12 +13,12 @@ files.
 |---|---|
 | `option_defaults.py`, `tensors.py` | give keys a network's default options, and a digest of its weights |
 | `index.py` | finds the newest finished run with a key |
-| `footage.py` | identifies the files that a clip was ingested from |
+| `clip_sources.py` | identifies the files that a clip was ingested from |
 | `today.py` | works out today's key of any stage, without running a stage |
 | `workspace.py` | connects these to a workspace's files and to DVC's cache |
 | `held_out.py`, `last_split.py` | record and recover the clips that `hold_out` chose, which are an input of `ingest` |
 | `earlier.py`, `timings.py` | for the stages: the work that they need not do again |
-| `progress.py`, `resumption.py` | the checkpoints from which a training can go on, and how it takes one over |
+| `usable_checkpoints.py`, `resumption.py` | the checkpoints from which a training can go on, and how it takes one over |
 | `training_plan.py` | for `vsr repro`: the trainings that will run |
 | `freshness.py` | for the report and MLflow: the results that are outdated |
 

@@ -23,7 +23,7 @@ from pipelines.graph.run import Run, folder_of
 from pipelines.priors.guides import MANIFEST
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray import devices_used
-from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.support import settings
 from pipelines.support.console import status
@@ -127,7 +127,7 @@ class Ingested:
             files. It is called now and again by `confirm`, to notice edits in between.
     """
 
-    def __init__(self, stage: Stage, identify: Callable[[], footage.Listing]) -> None:
+    def __init__(self, stage: Stage, identify: Callable[[], clip_sources.Listing]) -> None:
         self._stage = stage
         self._identify = identify
         self._listing = identify()
@@ -147,12 +147,14 @@ class Ingested:
         frames = next(iter(stores))
         clips = self._listing[folders[frames]]
         reused: dict[str, dict[str, Span]] = {name: {} for name in stores}
-        found = footage.runs_with_clips(
-            work.index, lambda key: footage.noted(root, key), self._key, folders[frames], clips
+        found = clip_sources.runs_with_clips(
+            work.index, lambda key: clip_sources.noted(root, key), self._key, folders[frames], clips
         )
         for run, same in _usable(work, found) if clips else ():
-            noted = footage.noted(root, work.keys.of(run))
-            whole = {clip for clip in same if footage.has_same_side(noted, self._listing, clip)}
+            noted = clip_sources.noted(root, work.keys.of(run))
+            whole = {
+                clip for clip in same if clip_sources.has_same_side(noted, self._listing, clip)
+            }
             whole -= reused[frames].keys()
             spans = {}
             for name, folder in folders.items():
@@ -178,7 +180,7 @@ class Ingested:
             unedited[store] = {
                 name: clip for name, clip in clips.items() if after[store][name] == clip
             }
-        footage.note(self._stage.root, self._key, unedited)
+        clip_sources.note(self._stage.root, self._key, unedited)
 
 
 def _open(stage: Stage, pull: bool = False) -> tuple[FinishedWork, Key]:

@@ -8,8 +8,9 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from pipelines import params, results
-from pipelines.results import Cell
+from pipelines import params
+from pipelines.evaluation import results
+from pipelines.evaluation.results import Cell
 from pipelines.runtime.dvc import cells_file
 from pipelines.runtime.reuse import workspace
 from pipelines.runtime.reuse.today import Today

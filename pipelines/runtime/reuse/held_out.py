@@ -18,9 +18,9 @@ from typing import Annotated
 from pydantic import BaseModel, Field, ValidationError
 
 from pipelines.clips import readers
-from pipelines.clips.corpora.clips import SourceClip
-from pipelines.excerpts import reading, splits
-from pipelines.excerpts.record import Chosen
+from pipelines.clips.corpora.source_clips import SourceClip
+from pipelines.clips.excerpts import reading, splits
+from pipelines.clips.excerpts.record import Chosen
 from pipelines.graph.registry import kind_writing
 from pipelines.params import Corpus, Footage, Split
 from pipelines.support.console.notes import briefly

@@ -1,7 +1,7 @@
 """Gives a running training the steps that another run has done, and keeps its own final state.
 
 The trainer resumes from the checkpoint in the stage's work folder. That folder is named by the run
-key, which changes with any edit. So this module copies a checkpoint there, if `progress.py` finds
+key, which changes with any edit. So this module copies a checkpoint there, if `usable_checkpoints.py` finds
 one for the training's key.
 """
 
@@ -19,8 +19,8 @@ from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.trainer import CHECKPOINT, FINAL, UNSENT
-from pipelines.runtime.reuse import earlier, progress
-from pipelines.runtime.reuse.progress import Label
+from pipelines.runtime.reuse import earlier, usable_checkpoints
+from pipelines.runtime.reuse.usable_checkpoints import Label
 from pipelines.runtime.tracking import curves
 from pipelines.support import settings
 from pipelines.support.disk import atomic, files
@@ -48,7 +48,7 @@ class Resumption:
             stage=stage.name,
             run_key=stage.run_key,
             key=self._key.digest,
-            procedure=progress.procedure_of(self._key),
+            procedure=usable_checkpoints.procedure_of(self._key),
             iterations=iterations,
             is_extensible=is_extensible,
             data=sorted(stage.inputs.values()),
@@ -93,9 +93,9 @@ class Resumption:
         """Keep the final state for a longer training, in place of the stage's previous one."""
         if settings.TRIAL.get():
             return
-        parent = self._home / progress.KEPT
+        parent = self._home / usable_checkpoints.KEPT
         if settings.FORCED.get():
-            for folder, label in progress.labelled(parent):
+            for folder, label in usable_checkpoints.labelled(parent):
                 if label.leads_to(self._key):
                     shutil.rmtree(folder, ignore_errors=True)
         if not self._label.is_extensible:
@@ -120,7 +120,7 @@ class Resumption:
 
     def _find_furthest(self) -> tuple[Path, Label, State] | None:
         found = []
-        for folder, label in progress.leading_to(self._key, self._home):
+        for folder, label in usable_checkpoints.leading_to(self._key, self._home):
             if folder != self._stage.work and (saved := _read(folder)) is not None:
                 found.append((folder, label, saved))
         return max(found, key=lambda each: each[2]["step"], default=None)
@@ -131,7 +131,7 @@ class Resumption:
         return is_work and (label.stage, label.point) == (self._label.stage, self._label.point)
 
     def _warn_of_lost_steps(self) -> None:
-        for folder, label in progress.labelled(self._stage.work.parent):
+        for folder, label in usable_checkpoints.labelled(self._stage.work.parent):
             is_interrupted = folder != self._stage.work and not (folder / FINAL).exists()
             if is_interrupted and self._is_abandoned(folder, label):
                 log.warning(

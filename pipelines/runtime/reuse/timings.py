@@ -14,8 +14,8 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from pipelines.evaluation.results import Cost, Record, Timing
 from pipelines.graph.key import Key
-from pipelines.results import Cost, Record, Timing
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.reuse import earlier
 from pipelines.support import settings

@@ -27,7 +27,7 @@ from pipelines.graph.kind import Role, Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import Run, folder_of
 from pipelines.priors import guides
-from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.index import Index
 from pipelines.support.console.notes import briefly
 
@@ -66,10 +66,10 @@ class Files(Protocol):
     def source_of(self, stage: str) -> str:
         """Where the footage of a stage `ingest` or `given` is, as params.yaml says it."""
 
-    def list_sources(self, stage: str) -> footage.Listing | None:
+    def list_sources(self, stage: str) -> clip_sources.Listing | None:
         """The clips that a stage `ingest` or `given` would read now; None if they are unknown."""
 
-    def notes(self, key: Key) -> footage.Listing:
+    def notes(self, key: Key) -> clip_sources.Listing:
         """The clips that a finished run of `ingest` or `given` has read, given the run's key.
 
         The result is empty if the run has left no note of them, see `footage.note`.
@@ -200,9 +200,11 @@ class Today:
             listing = self._listing(stage)
             if listing is None:
                 return None
-            store = folder if folder in listing else footage.STORE_OF_FRAMES.get(folder, folder)
+            store = (
+                folder if folder in listing else clip_sources.STORE_OF_FRAMES.get(folder, folder)
+            )
             read = listing.get(store, {})
-            found = footage.runs_with_clips(self.index, self.files.notes, key, store, read)
+            found = clip_sources.runs_with_clips(self.index, self.files.notes, key, store, read)
             for name, clip in read.items():
                 clips[name] = StoredClip(clip.split, f"{_NEW} {clip.digest or key.digest}")
         else:
@@ -340,7 +342,7 @@ class Today:
         if listing is None or old.code != self.key(stage).code or not self.files.notes(old):
             return False
         for clips in listing.values():
-            if any(clip.digest == footage.UNKNOWN for clip in clips.values()):
+            if any(clip.digest == clip_sources.UNKNOWN for clip in clips.values()):
                 return False
         return True
 

@@ -13,7 +13,7 @@ from pipelines.graph.stage_name import StageName
 from pipelines.params import Params, Schedule
 from pipelines.params.optimisation import OwnSchedule
 from pipelines.runtime import experiments
-from pipelines.runtime.reuse import progress, workspace
+from pipelines.runtime.reuse import usable_checkpoints, workspace
 from pipelines.runtime.reuse.today import Today, agree_except_in
 from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.runtime.storage import unrecorded
@@ -144,23 +144,23 @@ def _describe_progress(root: Path, today: Today, stage: str) -> str | None:
     """The plan's line for a training that goes on from a checkpoint; None if there is none."""
     name, key = StageName(stage).key, today.key(stage)
     finished = []
-    for folder, label in progress.leading_to(key, experiments.original(root)):
-        if folder.parent.name != progress.KEPT.name:
+    for folder, label in usable_checkpoints.leading_to(key, experiments.original(root)):
+        if folder.parent.name != usable_checkpoints.KEPT.name:
             return f"Will be resumed: {name} (from its last checkpoint)."
         finished.append(label.iterations)
     if not finished:
         return None
-    steps = f"{max(finished)} of its {key.settings[progress.ITERATIONS]} steps are done"
+    steps = f"{max(finished)} of its {key.settings[usable_checkpoints.ITERATIONS]} steps are done"
     return f"Will be continued: {name} ({steps})."
 
 
 def _why_not_continued(today: Today, stage: str, schedule: Schedule) -> str | None:
     """Why a training that was only made longer starts again; None after any other edit."""
     old, new = today.index.keys.of(today.files.locked[stage]), today.key(stage)
-    done = old.settings.get(progress.ITERATIONS, schedule.iterations)
+    done = old.settings.get(usable_checkpoints.ITERATIONS, schedule.iterations)
     if done >= schedule.iterations:
         return None
-    shortened = progress.shortened(new, done)
+    shortened = usable_checkpoints.shortened(new, done)
     if shortened.digest != old.digest:
         return changed_settings_or_code(old, shortened) or "its inputs changed too"
     if has_cosine_over_all_steps(schedule):
@@ -168,7 +168,7 @@ def _why_not_continued(today: Today, stage: str, schedule: Schedule) -> str | No
             "its learning rate follows a cosine over all `iterations`, which changes every step; "
             "`schedule: constant` or `periods` would let it continue next time"
         )
-    missing = f"{progress.KEPT} does not have its final state"
+    missing = f"{usable_checkpoints.KEPT} does not have its final state"
     if any(isinstance(learning.schedule, OwnSchedule) for learning in learnings_of(schedule)):
         return f"its scheduler takes `total_steps`, or {missing}"
     return missing

@@ -8,7 +8,6 @@ from functools import cache, cached_property, partial
 from pathlib import Path
 
 from pipelines import params
-from pipelines.external import inputs
 from pipelines.graph.contents import Contents
 from pipelines.graph.key import Key, Keys
 from pipelines.graph.kind import Role
@@ -17,11 +16,12 @@ from pipelines.graph.run import STAGE_CODE, Run
 from pipelines.graph.stage_name import StageName
 from pipelines.own_code import observed
 from pipelines.priors import guides
+from pipelines.restoring.external import checksums
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, lockfile, sources
 from pipelines.runtime.dvc.definitions import Definitions
 from pipelines.runtime.dvc.run_cache import Records
-from pipelines.runtime.reuse import footage, option_defaults, tensors
+from pipelines.runtime.reuse import clip_sources, option_defaults, tensors
 from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.today import Today
 from pipelines.runtime.storage import integrity
@@ -127,7 +127,7 @@ class Workspace:
         entries = lockfile.read(root)
         self.locked = {stage: Run.from_entry(entry) for stage, entry in entries.items()}
         self.hash_of = cache(self._hash_of)
-        self._record_external = cache(partial(inputs.record, self._loaded, root=root))
+        self._record_external = cache(partial(checksums.record, self._loaded, root=root))
         fingerprints.recall(root)
 
     @cached_property
@@ -160,7 +160,7 @@ class Workspace:
     def source_of(self, stage: str) -> str:
         return self._loaded.corpora[StageName(stage).key].source
 
-    def list_sources(self, stage: str) -> footage.Listing | None:
+    def list_sources(self, stage: str) -> clip_sources.Listing | None:
         name = StageName(stage)
         corpus = self._loaded.corpora[name.key]
         if getattr(corpus, "excerpts", None) and self._must_choose(name.key):
@@ -169,11 +169,11 @@ class Workspace:
             return None  # only stages run a user's code
         if "://" not in corpus.source:  # a report must not wait for a bucket
             with suppress(VSRError):  # the stage reports it
-                return footage.list_sources(self._root, name.key, corpus, kind_of(stage))
+                return clip_sources.list_sources(self._root, name.key, corpus, kind_of(stage))
         return None
 
-    def notes(self, key: Key) -> footage.Listing:
-        return footage.noted(self._root, key)
+    def notes(self, key: Key) -> clip_sources.Listing:
+        return clip_sources.noted(self._root, key)
 
     def _hash_of(self, path: str) -> str | None:
         name = Path(path).stem

@@ -8,8 +8,8 @@ from pathlib import Path
 from pipelines import params
 from pipelines.clips import places
 from pipelines.clips.corpora import vimeo90k
+from pipelines.clips.datasets import motion
 from pipelines.clips.store import MANIFEST, Store
-from pipelines.datasets import motion
 from pipelines.evaluation import protocols
 from pipelines.graph.registry import needs_of
 from pipelines.support.errors import VSRError

@@ -111,11 +111,11 @@ def _try_own_code(loaded: Params, group: str, name: str) -> None:
 
 
 def _check_own_prior(loaded: Params, name: str) -> None:
-    from pipelines.priors import own
+    from pipelines.priors import own_prior
     from pipelines.runtime.ray.gpus import device_here
 
     with fresh.comparing():
-        own.check(loaded, name, device_here())
+        own_prior.check(loaded, name, device_here())
 
 
 def _check_priors_of_baseline(loaded: Params, name: str) -> None:
@@ -131,7 +131,7 @@ def _check_priors_of_baseline(loaded: Params, name: str) -> None:
 
 def _check_weights_of_metrics(names: Iterable[str]) -> None:
     """Raise `weights.Missing`, which --skip-missing passes over, if a metric lacks its weights."""
-    from pipelines import metrics
+    from pipelines.evaluation import metrics
 
     lacking = []
     for name in names:

@@ -21,11 +21,11 @@ from queue import Empty, SimpleQueue
 from typing import NamedTuple
 
 from pipelines import params
-from pipelines.datasets import locations
-from pipelines.external import inputs
+from pipelines.clips.datasets import locations
 from pipelines.graph.kind import Role, Unit
 from pipelines.graph.registry import all_kinds, creates_by_training, kind_of, kind_writing
 from pipelines.params import Suite
+from pipelines.restoring.external import checksums
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, dvc_lock, sources, workspace_lock
@@ -240,7 +240,7 @@ def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:
     cells_file.refresh(root, loaded, targets)
     locations.link_all(root, loaded)
     for name in loaded.externals:
-        inputs.record(loaded, name, root)
+        checksums.record(loaded, name, root)
     return loaded
 
 

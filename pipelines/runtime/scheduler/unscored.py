@@ -12,8 +12,8 @@ from contextlib import suppress
 from itertools import product
 from pathlib import Path
 
-from pipelines import results
 from pipelines.degradations.draw import scale_of, time_scale_of
+from pipelines.evaluation import results
 from pipelines.params import GIVEN, RENDERED, Pairs, Parallax, Params, Unpaired
 from pipelines.params.cells import Cell
 from pipelines.params.references import has_lr_clips, why_not_given

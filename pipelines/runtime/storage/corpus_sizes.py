@@ -17,14 +17,14 @@ import av
 
 from pipelines import params
 from pipelines.clips import places, readers
-from pipelines.clips.corpora import own, pairs, selection
-from pipelines.clips.corpora.clips import Frames, SourceClip, Video
+from pipelines.clips.corpora import own_footage, pairs, selection
 from pipelines.clips.corpora.registry import LAYOUTS
+from pipelines.clips.corpora.source_clips import Frames, SourceClip, Video
 from pipelines.clips.store import Store
+from pipelines.clips.video.process import damaged
+from pipelines.clips.video.reader import VideoReader
 from pipelines.graph.sizes import CorpusSize, Pixels
 from pipelines.support.errors import VSRError
-from pipelines.video.process import damaged
-from pipelines.video.reader import VideoReader
 
 _SAMPLE = 200
 """The most clips of a split whose headers are read. They stand for all of its clips."""
@@ -109,10 +109,10 @@ def _of_store(store: Store) -> Pixels:
 
 def _whole_videos(corpus: params.Footage, place: places.Place) -> list[SourceClip]:
     """List each video of a corpus as one clip, since choosing its excerpts would decode it."""
-    clips = own.clips(corpus, place)
+    clips = own_footage.clips(corpus, place)
     counts = corpus.hold_out or {}
     enough = sum(counts.values()) <= len(clips)
-    held_out = own.evenly_held_out([clip.name for clip in clips], counts) if enough else {}
+    held_out = own_footage.evenly_held_out([clip.name for clip in clips], counts) if enough else {}
     return [replace(clip, split=held_out.get(clip.name, clip.split)) for clip in clips]
 
 

@@ -5,7 +5,7 @@ hyperparameters needs. `dvc_experiments.py` patches DVC to call it; read that fi
 
 - `overrides.py` lets `-S` set keys that a recipe inherits or leaves at their default.
 - `points.py` says which trainings a point varies, and warns if they cannot be compared.
-- `cluster.py` runs the one Ray cluster that the queue's workers share.
+- `shared_cluster.py` runs the one Ray cluster that the queue's workers share.
 - `scores.py` gives `dvc exp show` the validation scores.
 - `tracked.py` shows the points in MLflow.
 

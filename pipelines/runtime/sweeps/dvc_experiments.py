@@ -134,9 +134,9 @@ def _patch_running() -> None:
                 cells_file.refresh(root, params.load(root / "params.yaml"))
                 experiments.prepare(root, variables)
                 if "exec-run" in sys.argv:  # the command with which a queue's worker runs a point
-                    from pipelines.runtime.sweeps import cluster
+                    from pipelines.runtime.sweeps import shared_cluster
 
-                    cluster.join(experiments.original(root))
+                    shared_cluster.join(experiments.original(root))
         return arguments, options
 
     def repro_commit(*arguments: Any, **options: Any) -> Any:

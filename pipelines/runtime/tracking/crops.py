@@ -8,9 +8,9 @@ from pathlib import Path
 import numpy as np
 from PIL import Image, ImageDraw, ImageFont
 
+from pipelines.evaluation.results import Cell
 from pipelines.report.analysis.samples import read
 from pipelines.report.render.pictures import busiest_window, enlarge
-from pipelines.results import Cell
 from pipelines.runtime import tracking
 
 _LOGGED = "vsr.crop"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from pipelines.monitoring import Points, curves
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking.connection import connect, translate_errors
 from pipelines.support.errors import VSRError
+from pipelines.training.monitoring import Points, curves
 
 
 def keep(root: Path, run_key: str, run: tracking.Run) -> Points:

@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from pipelines import results
+from pipelines.evaluation import results
+from pipelines.evaluation.results import Cell
 from pipelines.graph import registry
 from pipelines.graph.key import run_key
 from pipelines.graph.run import Run
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params
-from pipelines.results import Cell
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.dvc import former_run_keys, lineage, lockfile
 from pipelines.runtime.dvc.run_cache import Records

@@ -12,13 +12,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params, Suite
 from pipelines.report.analysis import gains, tables, titles
 from pipelines.report.analysis.gains import Gain
-from pipelines.results import Cell
 from pipelines.runtime import tracking
 from pipelines.runtime.branches import Branch
-from pipelines.runtime.tracking import crops, membership, registry, views
+from pipelines.runtime.tracking import crops, membership, model_registry, views
 from pipelines.runtime.tracking.aliases import SuiteAlias
 from pipelines.runtime.tracking.encoding import valid_key
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, TITLE, appearance, metric_name
@@ -125,7 +125,7 @@ def _tables(
     }
     for key, suite in params.suites.items():
         # The view ends in the branch's name if the suite's alias does.
-        name = key + SuiteAlias.find(registry.MODEL, key, branch).suffix
+        name = key + SuiteAlias.find(model_registry.MODEL, key, branch).suffix
         rows = _rows_of_suite(suite, results, standings[suite.metrics[0]])
         shown[name] = _Table(suite.title, membership.of_suite(key, branch), suite.metrics, rows)
     return shown

@@ -7,11 +7,11 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 
+from pipelines.evaluation.results import Cell, current
 from pipelines.params import Params, workspace
-from pipelines.results import Cell, current
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.branches import Branch
-from pipelines.runtime.tracking import membership, models, registry
+from pipelines.runtime.tracking import membership, model_registry, models
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, METHODS, cost_metrics, suite_tag
 
 REPORTS = "vsr/reports"
@@ -49,7 +49,7 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     )
     for path in sorted(folder.iterdir()):
         run.artifact(path)
-    model_ids = registry.update(cells, params)
+    model_ids = model_registry.update(cells, params)
     cells = current(cells)
     branch = branches.current()
     for trained, tags in _runs_of(cells, METHODS, tracking.RUN_KEY):

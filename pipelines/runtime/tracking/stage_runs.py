@@ -6,18 +6,18 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pipelines import metrics, results
+from pipelines.clips.video.images import read_picture
+from pipelines.evaluation import metrics, results
+from pipelines.evaluation.results import Cost, Result, Timing
 from pipelines.graph.registry import schedules
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params, own_code
 from pipelines.report.analysis import colours, titles
-from pipelines.results import Cost, Result, Timing
 from pipelines.runtime import branches, tracking
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.tracking import membership, views
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record, split_priors
-from pipelines.video.images import read_picture
 
 if TYPE_CHECKING:  # importing pandas takes a second
     import pandas as pd

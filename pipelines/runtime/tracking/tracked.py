@@ -9,7 +9,7 @@
 """
 
 from pipelines.runtime.tracking.membership import of_suite
-from pipelines.runtime.tracking.registry import MODEL, best
+from pipelines.runtime.tracking.model_registry import MODEL, best
 from pipelines.runtime.tracking.report_run import REPORTS, report
 from pipelines.runtime.tracking.stage_runs import (
     EVALUATIONS,

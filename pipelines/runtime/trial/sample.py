@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from pipelines.clips.captions import stored
-from pipelines.clips.corpora.clips import SourceClip
+from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.ingest import lengths
 from pipelines.clips.storage.layout import MANIFEST, write_manifest
 from pipelines.clips.store import Store

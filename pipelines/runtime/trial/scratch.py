@@ -16,7 +16,7 @@ import yaml
 
 from pipelines import params
 from pipelines.clips.corpora import selection
-from pipelines.datasets import locations
+from pipelines.clips.datasets import locations
 from pipelines.graph.registry import kind_writing
 from pipelines.params import Params, inheritance, yaml_files
 from pipelines.runtime import experiments, tracking

@@ -6,11 +6,11 @@ Read `translation.py` first. It calls the other files in this order:
 - `fork.py` finds classes by their registered names, and `definitions.py` reads them without running
   them. `known_classes.py` says what BasicSR's own model and data set classes do.
   `known_versions.py` finds the methods that a fork has changed, and `custom_code.py` reads those.
-- `inputs.py` decides whether the network takes images, windows or clips.
+- `network_inputs.py` decides whether the network takes images, windows or clips.
 - `datasets.py` makes the corpora, `scoring.py` their tests, and `network.py` the network with its
   weights.
 - `recipe.py` makes the training, with `optimisation.py`, `losses.py` and `realesrgan.py`.
 - `draft.py` names the entries, and adds them to the workspace's files.
 
-`summary.py` writes what the command prints. The manual is docs/basicsr.md.
+`printout.py` writes what the command prints. The manual is docs/basicsr.md.
 """

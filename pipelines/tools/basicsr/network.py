@@ -8,7 +8,7 @@ from pydantic import PositiveInt
 
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
-from pipelines.tools.basicsr import inputs
+from pipelines.tools.basicsr import network_inputs
 from pipelines.tools.basicsr.account import Section
 from pipelines.tools.basicsr.datasets import Dataset
 from pipelines.tools.basicsr.definitions import Definition
@@ -40,7 +40,7 @@ def profile_of(
             raise section.refusal(
                 key, "is not 3, but vsr works on RGB: wrap the network in a class that converts it"
             )
-    inputs.check_forward(section, definition, fork)
+    network_inputs.check_forward(section, definition, fork)
     # TOFlow's LR frames are stored upscaled.
     network = {
         "class": fork.reference(definition),

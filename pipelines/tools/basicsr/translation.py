@@ -15,9 +15,9 @@ from pipelines.support.errors import VSRError
 from pipelines.tools.basicsr import (
     custom_code,
     datasets,
-    inputs,
     known_classes,
     network,
+    network_inputs,
     option_file,
     recipe,
     scoring,
@@ -77,7 +77,7 @@ def translate(
     if not fork.has_basicsr:
         account.to_do.append("BasicSR is not installed: run `pip install --no-deps basicsr`.")
     model = known_classes.model_class(options, fork)
-    takes = inputs.takes_of(options, model, fork)
+    takes = network_inputs.takes_of(options, model, fork)
     training_set, test_sets = datasets.read(options, fork, scale, takes)
     profile, network_class = network.profile_of(
         options, fork, model, training_set or test_sets[0], scale, takes

@@ -8,12 +8,12 @@ from functools import lru_cache
 import numpy as np
 from scipy.fft import dctn
 
+from pipelines.clips.video.quantisers import Stream
+from pipelines.degradations.estimation import compression
+from pipelines.degradations.estimation.estimate import Estimate, Unknown
+from pipelines.degradations.estimation.spectra import luma
 from pipelines.degradations.steps.jpeg import quantisation
-from pipelines.diagnosis import compression
-from pipelines.diagnosis.estimate import Estimate, Unknown
-from pipelines.diagnosis.spectra import luma
 from pipelines.tools.diagnosis import traces
-from pipelines.video.quantisers import Stream
 
 DEFAULT = 26
 """The default initial quantiser in H.264's picture parameter sets (7.4.2.2)."""

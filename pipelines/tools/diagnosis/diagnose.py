@@ -9,16 +9,16 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from pipelines.clips.media import Footage
-from pipelines.diagnosis import compression, estimator
-from pipelines.diagnosis.estimate import Estimate, Unknown, plain
-from pipelines.diagnosis.severity import Severity
-from pipelines.diagnosis.spectra import luma, spectra
+from pipelines.clips.video import quantisers
+from pipelines.clips.video.images import to_uint8
+from pipelines.degradations.estimation import compression, estimator
+from pipelines.degradations.estimation.estimate import Estimate, Unknown, plain
+from pipelines.degradations.estimation.severity import Severity
+from pipelines.degradations.estimation.spectra import luma, spectra
 from pipelines.tools.diagnosis import codec_estimate, frames, noise
 from pipelines.tools.diagnosis.halos import halos
 from pipelines.tools.diagnosis.look import Look, look
 from pipelines.tools.diagnosis.records import Degraded, Facts, Findings, Noise
-from pipelines.video import quantisers
-from pipelines.video.images import to_uint8
 
 Counted = Callable[[Iterator[np.ndarray]], Iterator[np.ndarray]]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from pipelines.diagnosis.cuts import cuts_of
-from pipelines.diagnosis.estimate import Unknown
+from pipelines.clips.cuts import cuts_of
+from pipelines.degradations.estimation.estimate import Unknown
 from pipelines.tools.diagnosis.look import DARK, Look
 from pipelines.tools.diagnosis.records import Interlacing
 

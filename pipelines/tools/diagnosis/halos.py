@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from pipelines.diagnosis.estimate import Unknown
+from pipelines.degradations.estimation.estimate import Unknown
 
 REACH = 8
 """Pixels examined on each side of an edge. The outermost `SIDE` of them give that side's level."""

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from pipelines.diagnosis.cuts import signature
-from pipelines.diagnosis.spectra import luma
+from pipelines.clips.cuts import signature
+from pipelines.clips.video.images import to_uint8
+from pipelines.degradations.estimation.spectra import luma
 from pipelines.support.errors import VSRError
-from pipelines.video.images import to_uint8
 
 KEPT = 6
 """Number of whole frames to keep, evenly spaced over the clip."""
@@ -31,7 +31,7 @@ class Look:
 
     Attributes:
         kept: a few evenly spaced sample frames, (H, W, 3) uint8 RGB.
-        signatures: one per frame, see `pipelines.diagnosis.cuts`.
+        signatures: one per frame, see `pipelines.clips.cuts`.
         steps: mean luma difference of each frame from the previous one, in 8-bit levels; -1 for the
             first frame.
         combs: for each frame, the difference of neighbouring lines relative to lines two apart, in

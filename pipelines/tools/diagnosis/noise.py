@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from pipelines.diagnosis.estimate import Unknown
-from pipelines.diagnosis.spectra import SIDE, luma, patches, power
+from pipelines.degradations.estimation.estimate import Unknown
+from pipelines.degradations.estimation.spectra import SIDE, luma, patches, power
 
 BINS = 10
 """Number of bins that patches are sorted into by their mean level."""

@@ -7,11 +7,11 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from pipelines.diagnosis.severity import NEAR, Severity, near
+from pipelines.degradations.estimation.severity import NEAR, Severity, near
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import answer, footage, tables
+from pipelines.report.analysis import answer, footage_ranking, tables
 from pipelines.report.analysis.statistics import replicates
-from pipelines.results import Cell
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis.diagnose import Diagnosis
 from pipelines.tools.diagnosis.recipe import reduces
@@ -130,7 +130,11 @@ def pick(
             for cell in cells
             if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
         ]
-        there = footage.reproduced(on_pair, params.recipes[pair.degradation]) if rankings else None
+        there = (
+            footage_ranking.reproduced(on_pair, params.recipes[pair.degradation])
+            if rankings
+            else None
+        )
         if there:
             options.append((here.distance(there), pair.degradation, there, tuple(rankings)))
     if not options:

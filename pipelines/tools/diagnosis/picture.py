@@ -10,8 +10,8 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from pipelines.diagnosis.estimate import Estimate
-from pipelines.diagnosis.spectra import luma
+from pipelines.degradations.estimation.estimate import Estimate
+from pipelines.degradations.estimation.spectra import luma
 from pipelines.support.disk.atomic import temporary_path
 from pipelines.tools.diagnosis import noise
 from pipelines.tools.diagnosis.diagnose import Diagnosis

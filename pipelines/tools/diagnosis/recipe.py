@@ -16,8 +16,8 @@ import yaml
 
 from pipelines import params
 from pipelines.degradations.draw import scale_of, time_scale_of
-from pipelines.diagnosis import compression
-from pipelines.diagnosis.estimate import Estimate
+from pipelines.degradations.estimation import compression
+from pipelines.degradations.estimation.estimate import Estimate
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis.candidates import Candidates
 from pipelines.tools.diagnosis.diagnose import Diagnosis

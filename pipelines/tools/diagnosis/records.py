@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NotRequired, TypedDict
 
-from pipelines.diagnosis.estimate import Estimate, Unknown
+from pipelines.degradations.estimation.estimate import Estimate, Unknown
 
 
 class Facts(TypedDict):

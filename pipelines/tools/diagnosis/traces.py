@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 from scipy.fft import dctn
 
-from pipelines.diagnosis.spectra import luma
+from pipelines.degradations.estimation.spectra import luma
 
 GRID, CERTAIN = 0.08, 4.0
 """Thresholds for detecting a block grid.

@@ -19,11 +19,11 @@ import torch
 from safetensors.numpy import save_file
 from torch import Tensor, nn
 
-from pipelines import synthetic, video
+from pipelines.clips import synthetic, video
 from pipelines.clips.levels import quantise
 from pipelines.degradations import filtering, noise
-from pipelines.diagnosis import estimator, spectra
-from pipelines.diagnosis.estimator import FILE, QUIET
+from pipelines.degradations.estimation import estimator, spectra
+from pipelines.degradations.estimation.estimator import FILE, QUIET
 from pipelines.params import Parallax
 from pipelines.support.colour import LUMA
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from pipelines.diagnosis.estimate import Estimate, Unknown
+from pipelines.degradations.estimation.estimate import Estimate, Unknown
 from pipelines.tools.diagnosis.diagnose import Diagnosis
 from pipelines.tools.diagnosis.halos import SHARPENED
 from pipelines.tools.diagnosis.records import Interlacing, Noise

@@ -151,7 +151,8 @@ def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list
 
     import numpy as np
 
-    from pipelines import params, synthetic
+    from pipelines import params
+    from pipelines.clips import synthetic
     from pipelines.clips.levels import to_tensor
 
     height, width = lr

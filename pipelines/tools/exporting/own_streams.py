@@ -14,11 +14,11 @@ from pathlib import Path
 import numpy as np
 
 from pipelines.clips.store import Clip, Store
+from pipelines.clips.video.bare_streams import wrap
 from pipelines.degradations import recipes
 from pipelines.degradations.base import step_class
 from pipelines.degradations.steps.codec import Codec, compress
 from pipelines.support.errors import VSRError
-from pipelines.video.bare_streams import wrap
 
 log = logging.getLogger(__name__)
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.clips import media
+from pipelines.clips.video.images import write_png
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, rng
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage.folders import each_clip
 from pipelines.tools.footage.inputs import check_apart, check_name, reading
-from pipelines.video.images import write_png
 
 PREVIEWED = 9
 """Number of frames that a preview degrades: compression and varying parameters need several."""

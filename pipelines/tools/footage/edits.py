@@ -9,12 +9,12 @@ from fractions import Fraction
 
 import numpy as np
 
-from pipelines import video
-from pipelines.clips.corpora.clips import frame_numbers
+from pipelines.clips import video
+from pipelines.clips.corpora.source_clips import frame_numbers
 from pipelines.clips.media.source import Footage
+from pipelines.clips.video import fields
+from pipelines.clips.video.images import to_uint8
 from pipelines.support.errors import VSRError, unknown
-from pipelines.video import fields
-from pipelines.video.images import to_uint8
 
 FIELDS = ("auto", "tff", "bff", "telecine")
 

@@ -18,7 +18,7 @@ import numpy as np
 from models import Network
 from models.common import registry
 from models.common.weights import Published, trained_scales
-from pipelines.clips.corpora.clips import Frames
+from pipelines.clips.corpora.source_clips import Frames
 from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
 from pipelines.support.disk.digests import sha256
@@ -173,12 +173,12 @@ def _computing(
         VSRError: its weights cannot be used, or it does not have the shape that the network takes.
     """
     from pipelines import params
-    from pipelines.priors import computed, kinds, own
+    from pipelines.priors import computed, kinds, own_prior
 
     worker = computed.worker(model, device)
-    if isinstance(worker, own.Own):
+    if isinstance(worker, own_prior.Own):
         assert isinstance(model, params.OwnPrior)
-        channels = own.channels_for(network, keywords[0], name, model)
+        channels = own_prior.channels_for(network, keywords[0], name, model)
         return partial(computed.with_own_prior, worker, keywords[0], channels)
     for keyword in keywords:
         kinds.check_fits(network, keyword, kinds.get(keyword), name)
@@ -204,7 +204,7 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
 
     Reports motion vectors that do not fit, unless the clip is among the `checked`, and adds it.
     """
-    from pipelines.clips.corpora import own
+    from pipelines.clips.corpora import own_footage
     from pipelines.priors import computed
 
     if not isinstance(clip, Footage) or not clip.files:
@@ -214,7 +214,7 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
         )
     folder = Folder(clip.files[0].parent)
     frames = Frames(folder, tuple(file.name for file in clip.files))
-    rendered = own.with_buffers(frames, folder.entries().files, "or choose other weights")
+    rendered = own_footage.with_buffers(frames, folder.entries().files, "or choose other weights")
     if clip.path not in checked:
         checked.add(clip.path)
         _check_motion(clip, rendered)

@@ -8,14 +8,13 @@ from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
 
-from pipelines import video
-from pipelines.clips import media
+from pipelines.clips import media, video
 from pipelines.clips.discovery import Side
 from pipelines.clips.media import Footage, Reading
+from pipelines.clips.video.transparency import Alpha
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage import edits
 from pipelines.tools.footage.options import FileOptions
-from pipelines.video.transparency import Alpha
 
 log = logging.getLogger(__name__)
 

@@ -14,8 +14,8 @@ from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.support.console.progress import Progress
 from pipelines.tools.footage.estimate import frame_pixels
+from pipelines.tools.footage.frame_counter import PassProgress
 from pipelines.tools.footage.journal import Comparison
-from pipelines.tools.footage.progress import PassProgress
 from pipelines.tools.footage.restorer import Restorer
 
 log = logging.getLogger(__name__)

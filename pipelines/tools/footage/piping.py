@@ -5,10 +5,10 @@ from __future__ import annotations
 from fractions import Fraction
 
 from pipelines.clips.media.source import Footage
+from pipelines.clips.video.decoding import matrix_of
+from pipelines.clips.video.frames import SCALE_MATRICES, subsampling
+from pipelines.clips.video.stream import Header
 from pipelines.support.errors import VSRError
-from pipelines.video.decoding import matrix_of
-from pipelines.video.frames import SCALE_MATRICES, subsampling
-from pipelines.video.stream import Header
 
 
 def stream_format(

@@ -25,7 +25,7 @@ from PIL import Image, ImageDraw, ImageFont
 from pipelines.clips.levels import quantise
 from pipelines.degradations.entries import Entry
 from pipelines.degradations.resize import bicubic
-from pipelines.metrics import PSNR_CAP, luma, psnr
+from pipelines.evaluation.metrics import PSNR_CAP, luma, psnr
 
 TILE = 384
 """Width of a tile and maximum height of the images in it, in pixels."""

@@ -19,12 +19,12 @@ from pipelines.clips.media import Footage, Writing
 from pipelines.clips.media.destination import lost_metadata
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-from pipelines.tools.footage.cluster import ClusterRestorer, Workers
 from pipelines.tools.footage.estimate import announce, forecast
 from pipelines.tools.footage.folders import each_clip
 from pipelines.tools.footage.inputs import open_lr
 from pipelines.tools.footage.journal import Comparison, Journal, file_stamp
 from pipelines.tools.footage.model import Model
+from pipelines.tools.footage.on_cluster import ClusterRestorer, Workers
 from pipelines.tools.footage.options import FileOptions
 from pipelines.tools.footage.outputs import write_restored
 from pipelines.tools.footage.restorer import Restorer

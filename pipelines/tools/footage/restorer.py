@@ -10,6 +10,7 @@ from itertools import islice
 import numpy as np
 
 from models import Network
+from pipelines.clips.video import transparency
 from pipelines.restoring import scenes
 from pipelines.restoring.passes import is_recurrent
 from pipelines.restoring.restore import TooLarge, uses_other_frames
@@ -21,7 +22,6 @@ from pipelines.tools.footage.guidance import Clip
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.options import Options
 from pipelines.tools.footage.pieces import Divider, Pieces
-from pipelines.video import transparency
 
 
 class Restorer:

@@ -7,12 +7,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import get_args
 
-from pipelines import metrics as all_metrics
-from pipelines import video
-from pipelines.clips import media
-from pipelines.clips.corpora.clips import listed
+from pipelines.clips import media, video
+from pipelines.clips.corpora.source_clips import listed
+from pipelines.evaluation import metrics as all_metrics
 from pipelines.evaluation import pairing, protocols
-from pipelines.evaluation.footage import score_alone, score_pair
+from pipelines.evaluation.file_scores import score_alone, score_pair
 from pipelines.evaluation.score import ClipScore, available
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError, unknown

@@ -14,9 +14,10 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
-from pipelines import video
-from pipelines.clips import media
+from pipelines.clips import media, video
 from pipelines.clips.media import Footage
+from pipelines.clips.video import display, image_metadata
+from pipelines.clips.video.images import to_uint8
 from pipelines.report.render.player import Preview, Track
 from pipelines.restoring.scenes import Cuts
 from pipelines.support.console.progress import Progress, format_clock
@@ -28,8 +29,6 @@ from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.options import Options
 from pipelines.tools.footage.preview import detail_region
 from pipelines.tools.footage.restorer import Restorer
-from pipelines.video import display, image_metadata
-from pipelines.video.images import to_uint8
 
 FRAMES = 60
 REGION = (144, 224)

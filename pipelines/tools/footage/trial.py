@@ -11,10 +11,12 @@ import numpy as np
 from matplotlib.figure import Figure
 from pydantic import TypeAdapter
 
-from pipelines import metrics, networks, params
+from pipelines import networks, params
 from pipelines.clips.media import Footage
+from pipelines.clips.video.images import to_uint8
 from pipelines.degradations import recipes
-from pipelines.metrics import luma, psnr
+from pipelines.evaluation import metrics
+from pipelines.evaluation.metrics import luma, psnr
 from pipelines.restoring.restore import restore
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
@@ -24,7 +26,6 @@ from pipelines.tools.diagnosis.recipe import steps
 from pipelines.tools.footage.guidance import InMemory, adapting, guiding
 from pipelines.tools.footage.preview import detail_region
 from pipelines.training.saved_network import WEIGHTS
-from pipelines.video.images import to_uint8
 
 FRAMES = 15
 """The number of frames that are restored, from the middle of the clip."""

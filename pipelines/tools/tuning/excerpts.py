@@ -12,12 +12,12 @@ import numpy as np
 from PIL import Image
 
 from pipelines.clips import media
+from pipelines.clips.video.images import to_uint8
 from pipelines.params import Split
 from pipelines.support.console.progress import Progress
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.clip_sets import evenly_spaced
-from pipelines.video.images import to_uint8
 
 _DECODED = 3000
 """Frames that are read in all, from the beginning of each clip."""

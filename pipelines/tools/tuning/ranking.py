@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from pipelines import metrics
-from pipelines.metrics import Metric
+from pipelines.evaluation import metrics
+from pipelines.evaluation.metrics import Metric
+from pipelines.evaluation.results import Cell
 from pipelines.params import Suite
 from pipelines.report.analysis.answer import briefly
-from pipelines.results import Cell
 
 
 @dataclass(frozen=True)

@@ -14,8 +14,9 @@ from functools import partial
 from pathlib import Path
 
 from models.common.threads import limit_threads
-from pipelines import params, results
-from pipelines.report.analysis import footage
+from pipelines import params
+from pipelines.evaluation import results
+from pipelines.report.analysis import footage_ranking
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
 from pipelines.runtime.scheduler.repro import repro
@@ -79,7 +80,9 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
         ],
     )
     cells = results.current(results.load(root / "results"))
-    reported = (each.found.level for each in footage.answers(loaded, cells) if each.suite == NAME)
+    reported = (
+        each.found.level for each in footage_ranking.answers(loaded, cells) if each.suite == NAME
+    )
     ranking = replace(rank(suite, cells), level=next(reported, ()))
     atomic.write(root / BEST, _weights_file(root, ranking.best).read_bytes())
     preview = _preview(root, sample, ranking, request.scale, device)

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from models import Network
-from pipelines import metrics, networks, params
+from pipelines import networks, params
+from pipelines.evaluation import metrics
 from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR, SCRATCH
 from pipelines.runtime.dependencies import fingerprints

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from pipelines.clips.cuts import cuts, thinned
 from pipelines.clips.store import Store
-from pipelines.diagnosis.cuts import cuts, thinned
 from pipelines.params import Footage, OwnCorpus, Pairs, Params, Training
 from pipelines.support.console.notes import Note, listed
 from pipelines.training.batches.clip_sets import Cuts

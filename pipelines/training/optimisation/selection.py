@@ -11,7 +11,7 @@ from typing import Any, NotRequired, TypedDict, TypeVar
 import torch
 from torch import Tensor, nn
 
-from pipelines.monitoring import COLLAPSE, Metrics, score_name
+from pipelines.training.monitoring import COLLAPSE, Metrics, score_name
 
 BLENDS = (0.75, 0.5, 0.25)
 """The blends to try, each as the share of the best trained weights; the rest is initial weights."""

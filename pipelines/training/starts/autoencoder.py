@@ -21,13 +21,13 @@ from models.autoencoder import Autoencoder
 from pipelines import networks
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import Clip, Store
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
 from pipelines.training.batches.crops import CPU, Batch, HRCrops, Window
 from pipelines.training.batches.prefetch import send
 from pipelines.training.learners import Learner
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives.losses import fft
 
 AUTOENCODER = "autoencoder"

@@ -19,7 +19,6 @@ from models.spynet import SPyNet
 from pipelines import networks
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import Clip, Store
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import (
@@ -34,6 +33,7 @@ from pipelines.training.batches.crops import (
 )
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives.losses import endpoint_error
 from pipelines.training.starts.initial import initialise_flow_network
 

@@ -12,7 +12,7 @@ from torch import Tensor
 from models import Network, checkpoints
 from models.common import formats
 from pipelines import networks
-from pipelines.clips.corpora.clips import listed
+from pipelines.clips.corpora.source_clips import listed
 from pipelines.params.methods import GivenWeights
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError, unknown

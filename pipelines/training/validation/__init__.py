@@ -23,10 +23,10 @@ from torch import Tensor
 from pipelines import networks
 from pipelines.clips.levels import to_frame
 from pipelines.clips.store import Clip, Store
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Schedule, Training
 from pipelines.support.detail import is_flat
 from pipelines.support.psnr import luma, psnr
+from pipelines.training.monitoring import Images, Metrics
 
 SIDE = 256
 """The default maximum side of the centre crops that are validated, in pixels.

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 import numpy as np
 import torch
 
-from pipelines import metrics
-from pipelines.evaluation import protocols
+from pipelines.evaluation import metrics, protocols
 from pipelines.evaluation.score import ClipScore, available, score_clip, summarise
 
 _NEEDS_LR_CLIPS = "needs whole LR clips, which a validation lacks"

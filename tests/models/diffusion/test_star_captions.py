@@ -9,7 +9,7 @@ from models import star
 from pipelines import params
 from pipelines.clips.captions import stored
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
-from pipelines.restoring.clips import Restore
+from pipelines.restoring.pair_worker import Restore
 from pipelines.training.batches import captions
 from pipelines.training.batches.samplers import Degraded
 from pipelines.training.restoration import Restoration

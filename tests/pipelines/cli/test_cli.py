@@ -19,8 +19,9 @@ from pathlib import Path
 import pytest
 from typer import rich_utils
 
-from pipelines import params, video
+from pipelines import params
 from pipelines.cli.restore import PANELS
+from pipelines.clips import video
 from pipelines.support.console.progress import Progress
 from tests.released.write import flags as commands
 from tests.support import choices

@@ -18,7 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from rich.console import Console
 
-from pipelines import results
+from pipelines.evaluation import results
 from pipelines.params import Params
 from pipelines.report.analysis import answer, compare, facts, tables
 from pipelines.report.analysis.compare import COLUMNS

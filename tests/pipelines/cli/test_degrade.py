@@ -10,7 +10,8 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines import params, video
+from pipelines import params
+from pipelines.clips import video
 from pipelines.degradations import recipes
 from tests.support.front_door import Vsr, error, moving, put, tree
 

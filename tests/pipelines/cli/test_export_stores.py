@@ -11,10 +11,10 @@ from PIL import Image
 
 from pipelines import params
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
+from pipelines.clips.video.frames import SWSCALE
 from pipelines.degradations import recipes
 from pipelines.priors import flows
 from pipelines.runtime.dvc import lockfile
-from pipelines.video.frames import SWSCALE
 from tests.support.front_door import error, moving, run_ffmpeg, stored
 
 

@@ -15,9 +15,8 @@ import OpenEXR
 import pytest
 from PIL import Image
 
-from pipelines import video
-from pipelines.clips import media
-from pipelines.video.images import read_picture, write_png
+from pipelines.clips import media, video
+from pipelines.clips.video.images import read_picture, write_png
 from tests.support.front_door import (
     NTSC,
     Vsr,

@@ -24,13 +24,14 @@ from hypothesis import strategies as st
 
 import models
 from models.common.registry import network_class
-from pipelines import cli, video
+from pipelines import cli
+from pipelines.clips import video
 from pipelines.clips.levels import to_tensor
+from pipelines.clips.video.stream import CHROMA
 from pipelines.restoring.live import live, lookahead
 from pipelines.restoring.restore import restore, windows
 from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
-from pipelines.video.stream import CHROMA
 from tests.pipelines.restoring.test_scenes import scene
 from tests.support.front_door import VSR, Done, error, resized
 from tests.support.networks.tiny_networks import RESTORING, small

@@ -13,7 +13,7 @@ import torch
 from PIL import Image
 
 import models
-from pipelines import video
+from pipelines.clips import video
 from tests.support.front_door import NTSC, Vsr, error, film, moving, pngs, put, run_ffmpeg, stored
 
 SAME = "--method", "bicubic", "--scale", 1

@@ -15,8 +15,9 @@ import pytest
 from PIL import Image
 from skimage.metrics import structural_similarity
 
-from pipelines import metrics, video
-from pipelines.metrics.framewise import Framewise
+from pipelines.clips import video
+from pipelines.evaluation import metrics
+from pipelines.evaluation.metrics.framewise import Framewise
 from pipelines.support.errors import VSRError
 from tests.support.front_door import Vsr, cut, error, moving, pngs, put, resized
 

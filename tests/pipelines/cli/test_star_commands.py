@@ -26,9 +26,9 @@ from models.common.repeats import alike
 from models.diffusion.star import star_release
 from pipelines import params
 from pipelines.restoring import forecast
-from pipelines.restoring.clips import Restore
 from pipelines.restoring.cost import cost
 from pipelines.restoring.meta_counters import work
+from pipelines.restoring.pair_worker import Restore
 from pipelines.training import experiment
 from stages import guide, restore
 from tests.support.front_door import Vsr, error

@@ -8,7 +8,7 @@ from pydantic import ValidationError
 from pipelines import params
 from pipelines.clips import readers
 from pipelines.clips.corpora.by_code import ReadOwn
-from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse import clip_sources
 from pipelines.support.errors import VSRError
 from tests.support import side
 
@@ -85,13 +85,13 @@ def test_a_new_or_edited_clip_leaves_the_digests_of_the_others(tmp_path, corpus)
 
     def digests():
         clips = readers.list_clips(own, tmp_path)
-        return footage.identify_ingested(tmp_path, own, clips, [])["data/hr"]
+        return clip_sources.identify_ingested(tmp_path, own, clips, [])["data/hr"]
 
     before = digests()
     save(tmp_path, "0")
     save(tmp_path, "b", 20)
     assert digests()["a"] == before["a"] and digests()["b"] != before["b"]
-    assert before["a"].digest != footage.UNKNOWN
+    assert before["a"].digest != clip_sources.UNKNOWN
 
 
 def test_a_file_that_the_clip_does_not_list_cannot_be_read(tmp_path, corpus):

@@ -9,11 +9,11 @@ import pytest
 from pipelines import params
 from pipelines.clips import readers
 from pipelines.clips.captions import sources, stored
-from pipelines.excerpts import reading
-from pipelines.excerpts.record import Chosen, Position
+from pipelines.clips.excerpts import reading
+from pipelines.clips.excerpts.record import Chosen, Position
+from pipelines.clips.video.images import encode_png
 from pipelines.runtime.dvc import sources as checksums
 from pipelines.support.errors import VSRError
-from pipelines.video.images import encode_png
 
 FILES = ["a.mp4", "café.v2.MOV", "trips/beach.mkv"]
 CAPTIONS = {"a": 'A cat, "Tom"; it sleeps.', "café.v2": "Crème brûlée", "trips_beach": "=1+1 <b>"}

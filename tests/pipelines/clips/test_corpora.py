@@ -18,13 +18,13 @@ from hypothesis import strategies as st
 
 from pipelines import params
 from pipelines.clips.corpora import reds, testsets, vimeo90k
-from pipelines.clips.corpora.clips import Frames, SourceClip, numbering_fault
-from pipelines.clips.corpora.published import Release, Shape, Uniform
+from pipelines.clips.corpora.official_lists import Release, Shape, Uniform
+from pipelines.clips.corpora.source_clips import Frames, SourceClip, numbering_fault
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.places import Folder, natural
 from pipelines.clips.readers import list_clips, list_rendered
+from pipelines.clips.video.images import write_png
 from pipelines.support.errors import VSRError
-from pipelines.video.images import write_png
 
 
 def header(height: int, width: int) -> bytes:

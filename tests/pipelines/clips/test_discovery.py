@@ -13,11 +13,12 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines import params, video
+from pipelines import params
+from pipelines.clips import video
 from pipelines.clips.media import Reading, open_source
 from pipelines.clips.readers import list_clips, open_clip
+from pipelines.clips.video.images import encode_png
 from pipelines.support.errors import VSRError
-from pipelines.video.images import encode_png
 from tests.support.front_door import Vsr, error, film, moving, pngs, put, run_ffmpeg, tree
 
 Clips = dict[str, list[np.ndarray]]

@@ -19,8 +19,7 @@ from hypothesis import strategies as st
 from hypothesis.extra import numpy as arrays
 from skimage import data
 
-from pipelines import synthetic
-from pipelines.clips import gbuffers
+from pipelines.clips import gbuffers, synthetic
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Parallax
 from pipelines.support.errors import VSRError

@@ -13,11 +13,11 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines import video
+from pipelines.clips import video
 from pipelines.clips.media import Writing, check_destination, open_source, write_like
 from pipelines.clips.media import destination as module
+from pipelines.clips.video.images import read_picture, write_png
 from pipelines.support.errors import VSRError
-from pipelines.video.images import read_picture, write_png
 
 PNG = Writing(lossless=True)
 

@@ -16,14 +16,15 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from pipelines import params, synthetic, video
-from pipelines.clips.corpora.clips import SourceClip
+from pipelines import params
+from pipelines.clips import synthetic, video
+from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.readers import frame_files, list_clips, open_clip
 from pipelines.clips.store import ClipAttributes, Frame
+from pipelines.clips.video.images import picture_header, read_picture, write_png
 from pipelines.support.errors import VSRError
-from pipelines.video.images import picture_header, read_picture, write_png
 
 
 def noise(seed: int, height: int = 12, width: int = 16) -> np.ndarray:

@@ -23,16 +23,17 @@ from moto.core import DEFAULT_ACCOUNT_ID
 from moto.s3.models import s3_backends
 from moto.server import ThreadedMotoServer
 
-from pipelines import params, video
+from pipelines import params
+from pipelines.clips import video
 from pipelines.clips.corpora import reds, testsets, vimeo90k
-from pipelines.clips.corpora.clips import SourceClip
-from pipelines.clips.corpora.published import Release, Shape
+from pipelines.clips.corpora.official_lists import Release, Shape
+from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.places import Bucket, Folder, Place, find
 from pipelines.clips.readers import list_clips
 from pipelines.clips.store import ClipAttributes, ClipWriter
+from pipelines.clips.video.images import write_png
 from pipelines.support.errors import VSRError
-from pipelines.video.images import write_png
 
 SECRET = "notToBeShown0123456789"
 

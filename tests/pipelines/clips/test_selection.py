@@ -7,8 +7,8 @@ import pytest
 
 from pipelines import params
 from pipelines.clips import readers
+from pipelines.clips.video.images import encode_png
 from pipelines.support.errors import VSRError
-from pipelines.video.images import encode_png
 
 
 def picture(side, level):

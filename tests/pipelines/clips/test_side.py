@@ -8,16 +8,16 @@ import numpy as np
 import pytest
 from pydantic import TypeAdapter, ValidationError
 
-from pipelines import params, video
-from pipelines.clips import readers
-from pipelines.clips.corpora import published, testsets
+from pipelines import params
+from pipelines.clips import readers, video
+from pipelines.clips.corpora import official_lists, testsets
 from pipelines.clips.export import export
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.store import Store
 from pipelines.degradations.recipes import ClipJob, Degrade
 from pipelines.priors import computed, given, kinds
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.reuse import footage
+from pipelines.runtime.reuse import clip_sources
 from pipelines.support.errors import VSRError
 from pipelines.training.batches import crops
 
@@ -249,7 +249,7 @@ def test_pairs_and_single_images_find_their_files(tmp_path):
 
 
 def test_a_published_data_set_finds_its_files(tmp_path, monkeypatch):
-    release = published.Release("Vid4", {"city": published.Shape(T, H, W)})
+    release = official_lists.Release("Vid4", {"city": official_lists.Shape(T, H, W)})
     monkeypatch.setitem(testsets.RELEASES, "vid4", release)
     save_all(tmp_path, "GT/city/{}.png", random(T, H, W, 3))
     save_all(tmp_path, "depth/city/{}.png", random(T, 8, 12))
@@ -350,10 +350,10 @@ def test_an_edited_file_changes_only_the_side_information_of_its_clip(root):
 
     def listing(side=DEPTH):
         corpus = corpus_of(side, exclude=[] if side else ["depth"])
-        return footage.identify_ingested(root, corpus, readers.list_clips(corpus, root), [])
+        return clip_sources.identify_ingested(root, corpus, readers.list_clips(corpus, root), [])
 
     before = listing()
     save(root / "source/depth/b/2.png", np.zeros((8, 12), np.uint8))
     assert listing()["data/hr"] == before["data/hr"] == listing(None)["data/hr"]
-    assert [footage.has_same_side(before, listing(), clip) for clip in "ab"] == [True, False]
-    assert not footage.has_same_side(before, listing(None), "a")
+    assert [clip_sources.has_same_side(before, listing(), clip) for clip in "ab"] == [True, False]
+    assert not clip_sources.has_same_side(before, listing(None), "a")

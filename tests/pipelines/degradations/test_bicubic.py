@@ -11,11 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines import params
+from pipelines.clips.video.images import read_picture
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import crop_size, scale_of
 from pipelines.degradations.resize import lr_size
 from pipelines.support.errors import VSRError
-from pipelines.video.images import read_picture
 
 Scale = float | tuple[float, float]
 

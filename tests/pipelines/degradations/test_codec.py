@@ -15,12 +15,13 @@ import numpy as np
 import pytest
 import torch
 
-from pipelines import params, synthetic, video
+from pipelines import params
+from pipelines.clips import synthetic, video
+from pipelines.clips.video.images import read_picture
 from pipelines.degradations.resize import bicubic
 from pipelines.degradations.steps import codec
-from pipelines.metrics import luma, psnr
+from pipelines.evaluation.metrics import luma, psnr
 from pipelines.support.errors import VSRError
-from pipelines.video.images import read_picture
 
 CRF25 = {
     "op": "x264",

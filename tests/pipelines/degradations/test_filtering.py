@@ -15,9 +15,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from scipy.ndimage import correlate, gaussian_filter, map_coordinates, spline_filter
 
+from pipelines.clips.video.images import read_picture
 from pipelines.degradations import filtering, kernels
 from pipelines.support.errors import VSRError
-from pipelines.video.images import read_picture
 
 torch.set_num_threads(1)
 

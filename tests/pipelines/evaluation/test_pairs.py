@@ -16,20 +16,22 @@ from PIL import Image
 import models
 from models import Network
 from models.common.resize import imresize, imresize_to
-from pipelines import metrics, params, results, video
+from pipelines import params
+from pipelines.clips import video
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
+from pipelines.clips.video.images import decode_picture
 from pipelines.degradations import recipes
-from pipelines.evaluation.clips import Clip, ClipResult, Score, combine, score
+from pipelines.evaluation import metrics, results
+from pipelines.evaluation.pair_scores import Clip, ClipResult, Score, combine, score
 from pipelines.evaluation.pictures import pictured
 from pipelines.evaluation.profiles import most_active_row
 from pipelines.evaluation.protocols import get
+from pipelines.evaluation.results import FrameValue, Restored, Result
 from pipelines.params import Passes
-from pipelines.restoring.clips import Restore
+from pipelines.restoring.pair_worker import Restore
 from pipelines.restoring.restore import restore
-from pipelines.results import FrameValue, Restored, Result
 from pipelines.support.errors import VSRError
-from pipelines.video.images import decode_picture
 from tests.support.networks.spies import noise, small
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other

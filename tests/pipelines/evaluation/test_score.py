@@ -11,9 +11,9 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines import metrics
-from pipelines.evaluation import protocols
-from pipelines.evaluation.clips import ClipResult
+from pipelines.evaluation import metrics, protocols
+from pipelines.evaluation.metrics import Metric
+from pipelines.evaluation.pair_scores import ClipResult
 from pipelines.evaluation.protocols import Protocol
 from pipelines.evaluation.score import (
     ClipScore,
@@ -22,7 +22,6 @@ from pipelines.evaluation.score import (
     score_clip,
     summarise,
 )
-from pipelines.metrics import Metric
 from pipelines.support.errors import VSRError
 from stages.evaluation.score_clips import _show_scored
 

@@ -5,7 +5,7 @@ from importlib import metadata
 from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Clip, ClipAttributes
 from pipelines.evaluation import versions
-from pipelines.results import Result
+from pipelines.evaluation.results import Result
 
 
 def compressed(ffmpeg):

@@ -10,8 +10,8 @@ from models import Network
 from models.common import foreign, registry
 from pipelines import networks
 from pipelines.evaluation import protocols
+from pipelines.evaluation.metrics import own_metric
 from pipelines.evaluation.score import Scorer
-from pipelines.metrics import own
 from pipelines.own_code import OwnCodeError
 from pipelines.params import OwnMetric
 from pipelines.restoring.devices import gpu_allowed
@@ -147,6 +147,6 @@ def test_a_frame_without_a_finite_value_is_counted_as_missing(entry):
 
 
 def test_the_trial_of_a_metric_names_a_wrong_type_but_accepts_a_minimum_size(entry):
-    own.try_metric(entry("needs_large_frames"), None)
+    own_metric.try_metric(entry("needs_large_frames"), None)
     with pytest.raises(OwnCodeError, match="a dict with the keys 'score' instead of one number"):
-        own.try_metric(entry("as_dict"), None)
+        own_metric.try_metric(entry("as_dict"), None)

@@ -21,10 +21,11 @@ from benchmarks.flows import warping_error
 from models.common.dis import DenseInverseSearch
 from models.common.resize import imresize
 from models.common.threads import limit_threads
-from pipelines import params, synthetic, weights
+from pipelines import params, weights
+from pipelines.clips import synthetic
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.metrics import luma
+from pipelines.evaluation.metrics import luma
 from pipelines.priors import flows
 from pipelines.priors.raft import Correlation, _padding
 from pipelines.support.errors import VSRError

@@ -13,7 +13,7 @@ from pipelines import networks, params
 from pipelines.clips.storage.writer import ClipWriter
 from pipelines.clips.store import Store, assemble
 from pipelines.params.cells import select
-from pipelines.priors import kinds, own
+from pipelines.priors import kinds, own_prior
 from pipelines.restoring.cost import cost
 from pipelines.restoring.restore import restore
 from pipelines.runtime.dvc import cells_file
@@ -64,13 +64,13 @@ def loaded(tmp_path_factory):
 
 
 def compute(frames=CLIP, worker=None, **keys):
-    worker = worker or own.Own(params.OwnPrior(**MEANS | keys), "cpu")
+    worker = worker or own_prior.Own(params.OwnPrior(**MEANS | keys), "cpu")
     return np.stack([frame[kinds.OWN] for frame in worker.stream(frames, frames.shape[1:3])])
 
 
 @pytest.fixture(scope="module")
 def stored(lr):
-    worker = own.Own(params.OwnPrior(**MEANS), "cpu")
+    worker = own_prior.Own(params.OwnPrior(**MEANS), "cpu")
     parts, out = lr.path.with_name("parts"), lr.path.with_name("means")
     for clip in lr.clips:
         *batches, attributes = worker((lr.path, clip))
@@ -96,7 +96,7 @@ def test_a_clip_comes_whole():
 
 def test_a_clip_does_not_depend_on_those_before_it():
     model = params.OwnPrior(**MEANS | {"code": "networks/mine.py:Counts", "stride": 1})
-    worker = own.Own(model, "cpu")
+    worker = own_prior.Own(model, "cpu")
     first, other, again = (compute(clip, worker) for clip in (CLIP, CLIP[::-1], CLIP))
     assert np.floor(first[:, 0, 0, 0]).tolist() == [1, 2, 3, 4, 5]
     assert np.array_equal(first, again) and not np.array_equal(first, other)
@@ -150,10 +150,10 @@ def test_under_the_keyword_flow_it_turns_like_flow():
     ],
 )
 def test_check_compares_it_with_the_network(loaded, change, message):
-    own.check(loaded, "means", "cpu")
+    own_prior.check(loaded, "means", "cpu")
     changed = loaded.model_copy(update={"priors": {"means": params.OwnPrior(**MEANS | change)}})
     with pytest.raises(VSRError, match=f"for the method shows, .*{message}"):
-        own.check(changed, "means", "cpu")
+        own_prior.check(changed, "means", "cpu")
 
 
 def test_it_is_computed_where_a_method_reads_it(loaded, tmp_path):

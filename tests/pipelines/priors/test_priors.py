@@ -14,7 +14,8 @@ import torch
 from torch import Tensor
 
 from models.common.warp import flow_warp
-from pipelines import params, synthetic
+from pipelines import params
+from pipelines.clips import synthetic
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.params import Parallax, Rendered

@@ -16,7 +16,7 @@ import pytest
 from rich.console import Console
 from scipy.stats import ttest_rel
 
-from pipelines import results as reading
+from pipelines.evaluation import results as reading
 from pipelines.params import Params
 from pipelines.report.analysis import answer, facts, tables, titles
 from pipelines.report.analysis.statistics import paired

@@ -11,7 +11,7 @@ import pytest
 import scipy.stats
 from mlflow import MlflowClient
 
-from pipelines import results
+from pipelines.evaluation import results
 from pipelines.report import papers
 from pipelines.report.analysis import claims
 from pipelines.report.analysis.statistics import holm, paired, paired_over_seeds

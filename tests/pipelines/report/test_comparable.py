@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from pipelines.evaluation.results import Cell, ClipScores, Scores
 from pipelines.params.methods import published_profile
 from pipelines.report.papers import comparable as deciding
-from pipelines.results import Cell, ClipScores, Scores
 from tests.support.fabricated import VID4
 
 METHODS = {

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pipelines.evaluation.results import Cell, load
 from pipelines.params import ROOT
 from pipelines.report.render import dvc_metrics
-from pipelines.results import Cell, load
 from tests.support import fabricated
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from pipelines import results as reading
+from pipelines.evaluation import results as reading
 from pipelines.params import Params, Raft, Sam
 from pipelines.report.analysis import answer, tables
 from pipelines.report.render import charts, page

@@ -13,7 +13,7 @@ from skimage.color import deltaE_ciede2000, rgb2lab
 
 from models.common.registry import network_class
 from pipelines import params as schema
-from pipelines import results as reading
+from pipelines.evaluation import results as reading
 from pipelines.params import ROOT
 from pipelines.params.degradations import Recipe
 from pipelines.report.analysis import colours, gains, recipes, titles

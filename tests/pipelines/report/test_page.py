@@ -13,9 +13,9 @@ from typing import Any
 import pandas as pd
 import pytest
 
+from pipelines.evaluation.results import load
 from pipelines.report.analysis import tables
 from pipelines.report.render import page as report
-from pipelines.results import load
 from tests.support import fabricated
 
 pytestmark = pytest.mark.slow

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from matplotlib.figure import Figure
 from PIL import Image
 
-from pipelines import results as reading
+from pipelines.evaluation import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import colours, families, tables
 from pipelines.report.render import charts, page, pictures

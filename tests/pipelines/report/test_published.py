@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from pipelines import metrics as registry
 from pipelines.clips.corpora import vimeo90k
+from pipelines.evaluation import metrics as registry
 from pipelines.params import load as load_params
 from pipelines.report.papers import published
 from pipelines.report.papers.citations import FAMILIES, QUANTITIES, SOURCES, TEST_SETS

@@ -22,13 +22,13 @@ from hypothesis import strategies as st
 from PIL import Image
 from rich.console import Console
 
-from pipelines import results as reading
-from pipelines.monitoring import curves as kept_curves
+from pipelines.evaluation import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
 from pipelines.report.render import charts, formats, latex, page
 from pipelines.report.render.versions import versions
 from pipelines.support.errors import VSRError
+from pipelines.training.monitoring import curves as kept_curves
 from tests.support import choices, fabricated
 from tests.support.fabricated import CLIPS, HOSTILE, METHODS, NOTE, SKIPPED, VERSIONS
 

@@ -9,12 +9,12 @@ import pandas as pd
 import pytest
 from rich.console import Console
 
-from pipelines import results
-from pipelines.evaluation.clips import ClipResult, combine
+from pipelines.evaluation import results
+from pipelines.evaluation.pair_scores import ClipResult, combine
 from pipelines.evaluation.score import ClipScore, LeftOut
 from pipelines.report.analysis import answer, claims, compare, statistics, tables
 from pipelines.report.render import formats
-from pipelines.runtime.tracking import registry
+from pipelines.runtime.tracking import model_registry
 from tests.support import fabricated
 from tests.support.claims import NARROW, WIDE, checked, tree
 
@@ -78,7 +78,7 @@ def test_a_method_that_lacks_frames_wins_nowhere(tmp_path, fails, about):
     assert pd.isna(mean.difference) and pd.isna(mean.value) == (not about)
     rows = json.loads((out / "dvc/scores.json").read_text())
     assert [row["method"] for row in rows if "psnr" in row] == ["bicubic", STEADY]
-    assert registry.best(PARAMS.suites["first_look"], cells) == STEADY
+    assert model_registry.best(PARAMS.suites["first_look"], cells) == STEADY
     (compared,) = compare.compare(PARAMS, cells, [STEADY, FAILS], ["psnr"])
     assert compared.rows[1].values[0].difference is None
     console = Console(file=io.StringIO(), width=200)

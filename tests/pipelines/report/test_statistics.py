@@ -13,6 +13,7 @@ import scipy.stats
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis.statistics import (
     Difference,
@@ -22,7 +23,6 @@ from pipelines.report.analysis.statistics import (
     seed_of,
     spread,
 )
-from pipelines.results import Cell
 from pipelines.support.errors import VSRError
 from pipelines.training.starts.warm_start import Beginning
 from stages import train as stage

@@ -11,7 +11,8 @@ import numpy as np
 import pytest
 from rich.console import Console
 
-from pipelines import results, video
+from pipelines.clips import video
+from pipelines.evaluation import results
 from pipelines.params import Params, Suite
 from pipelines.report.analysis import summary, tables
 from pipelines.report.render import formats, latex, page

@@ -12,10 +12,11 @@ from rich.console import Console
 
 import models
 from models.common.resize import imresize_to
-from pipelines import results, weights
+from pipelines import weights
+from pipelines.evaluation import results
+from pipelines.evaluation.results import Cell, ClipScores, Scores
 from pipelines.report.papers import verdicts
 from pipelines.report.render import formats, latex
-from pipelines.results import Cell, ClipScores, Scores
 from pipelines.support import checkout
 from pipelines.support.spreadsheets import as_text
 from pipelines.tools.diagnosis.candidates import candidates

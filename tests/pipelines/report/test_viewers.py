@@ -14,8 +14,8 @@ from PIL import Image
 from scipy.optimize import brentq
 from scipy.special import expit, logit
 
-from pipelines import results
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
+from pipelines.evaluation import results
 from pipelines.report.analysis import answer, tables
 from pipelines.report.render import fonts, latex, strip
 from pipelines.report.render import page as report

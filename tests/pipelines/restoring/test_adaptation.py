@@ -23,7 +23,7 @@ from pipelines.degradations import filtering
 from pipelines.params import Adaptation, Passes
 from pipelines.restoring import kernel
 from pipelines.restoring.adaptation import adapted
-from pipelines.restoring.clips import Restore
+from pipelines.restoring.pair_worker import Restore
 from pipelines.runtime.ray import store_builder
 from pipelines.support.errors import VSRError
 from pipelines.training import loop

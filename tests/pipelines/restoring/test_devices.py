@@ -17,7 +17,6 @@ from torch.nn import functional as F
 import models
 from models.common.pooling import adaptive_max_pool
 from models.common.warp import flow_warp
-from pipelines.monitoring.progress import TrainingLog
 from pipelines.restoring import adaptation as adapting
 from pipelines.restoring import devices, speed
 from pipelines.restoring.restore import TooLarge, restore
@@ -31,6 +30,7 @@ from pipelines.restoring.speed import (
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage import guidance
 from pipelines.training import loop
+from pipelines.training.monitoring.reporter import TrainingLog
 from tests.support.front_door import Vsr, error
 from tests.support.moving import picture, schedule
 from tests.support.networks.toys import Gan

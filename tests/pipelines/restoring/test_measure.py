@@ -19,6 +19,7 @@ from torch import Tensor
 import models
 from models import Network
 from pipelines import weights
+from pipelines.evaluation.results import Timing
 from pipelines.params import Passes
 from pipelines.restoring.measure import (
     FRAMES,
@@ -30,7 +31,6 @@ from pipelines.restoring.measure import (
     prepare,
 )
 from pipelines.restoring.measure import timing as measuring
-from pipelines.results import Timing
 
 BLOCK = 2**26
 """Bytes that the test networks allocate in every pass, more than an allocator keeps for the next

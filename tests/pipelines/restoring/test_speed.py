@@ -18,7 +18,7 @@ from models.backbones.online import OnlineNetwork
 from models.common import deform
 from models.native import sampling
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.metrics import psnr
+from pipelines.evaluation.metrics import psnr
 from pipelines.restoring.restore import neighbours, restore
 from pipelines.restoring.speed import (
     Precision,

@@ -154,7 +154,7 @@ def test_all_modules_that_python_imports_are_found() -> None:
     }
     packages = [
         "pipelines.clips.media",
-        "pipelines.video",
+        "pipelines.clips.video",
         "pipelines.weights",
     ]  # they import all of their modules, of which a stage uses some
     packages += [
@@ -267,20 +267,20 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     assert found.isdisjoint(
         f"networks/{name}" for name in ("bicubic", "edvr_m", "edvr_l", "spynet")
     )
-    assert affected(code, "pipelines/video/vmaf.py") == {
+    assert affected(code, "pipelines/clips/video/vmaf.py") == {
         "stages/score",
         "stages/evaluation.score_clips",
         "stages/preflight.check",
         "stages/ray_train",  # a module that `validate_by` reaches; no stage depends on this file
         "stages/report",
     }
-    assert affected(code, "pipelines/synthetic/scene.py") == {"parallax"}
+    assert affected(code, "pipelines/clips/synthetic/scene.py") == {"parallax"}
     assert "stages/train" in affected(code, "pipelines/support/psnr.py")
-    assert "stages/train" not in affected(code, "pipelines/metrics/fidelity.py")
+    assert "stages/train" not in affected(code, "pipelines/evaluation/metrics/fidelity.py")
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')
     for words in (
         "pipelines/support/console/progress.py",
-        "pipelines/monitoring/progress.py",
+        "pipelines/training/monitoring/reporter.py",
         "pipelines/support/errors.py",
     ):
         assert not affected(code, words)
@@ -349,7 +349,7 @@ assert not {"torch", "numpy"} & sys.modules.keys()
 
 import numpy as np
 from pipelines.degradations import recipes
-from pipelines.diagnosis import severity
+from pipelines.degradations.estimation import severity
 
 recipe = params.load().recipes["grainy"]
 hr = np.random.default_rng(0).integers(0, 200, (1, 128, 128, 3), np.uint8)

@@ -59,7 +59,6 @@ def test_a_training_runs_only_fingerprinted_code(hr: Store, lr: Store, degradati
     # The settings say only whether samples are made in advance, or on demand for a debugger.
     harmless = (
         "models.bicubic",
-        "pipelines.compat.moved",
         "pipelines.params",
         "pipelines.support.importing.snapshot",
         "pipelines.support.settings",

@@ -19,8 +19,9 @@ import yaml
 from PIL import Image
 
 import models
-from pipelines import api, metrics, params, results
-from pipelines.diagnosis.estimate import Estimate
+from pipelines import api, params
+from pipelines.degradations.estimation.estimate import Estimate
+from pipelines.evaluation import metrics, results
 from pipelines.support.errors import VSRError, check_version
 from pipelines.tools.diagnosis.diagnose import diagnose
 from pipelines.tools.diagnosis.recipe import HIDDEN, blur_discount, over_intervals

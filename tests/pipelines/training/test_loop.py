@@ -10,10 +10,10 @@ from torch import Tensor, nn
 
 from models.common.deform import GuidedDeformConv
 from pipelines.clips.store import Store
-from pipelines.monitoring import Metrics
-from pipelines.monitoring.progress import TrainingLog
 from pipelines.training import loop
 from pipelines.training.batches.crops import Batch
+from pipelines.training.monitoring import Metrics
+from pipelines.training.monitoring.reporter import TrainingLog
 from pipelines.training.starts.flow import HIDDEN_WEIGHT, FlowTask
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import training

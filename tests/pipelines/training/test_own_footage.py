@@ -9,8 +9,8 @@ import pytest
 from skimage import data
 
 from pipelines import params
+from pipelines.clips.repeats import repeats
 from pipelines.evaluation.leaks import Leaks
-from pipelines.evaluation.repeats import repeats
 from pipelines.params import inheritance, yaml_files
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout

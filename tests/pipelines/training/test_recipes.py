@@ -18,7 +18,6 @@ from torch import Tensor, nn
 import models
 from pipelines import params
 from pipelines.clips.store import Store
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.priors import flows
 from pipelines.support.errors import VSRError
@@ -26,6 +25,7 @@ from pipelines.training import loop, saved_network
 from pipelines.training.batches.crops import PairCrops
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.experiment import profile_note
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives.losses import charbonnier
 from pipelines.training.optimisation import groups
 from pipelines.training.recompute import recompute

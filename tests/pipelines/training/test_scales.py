@@ -19,12 +19,12 @@ from models.common.resize import imresize_to
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import Window
 from pipelines.training.batches.samplers import Degraded
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives.losses import charbonnier
 from pipelines.training.restoration import Restoration
 from pipelines.training.state import State, load, save

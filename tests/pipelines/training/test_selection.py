@@ -10,11 +10,11 @@ from torch import nn
 
 import models
 from pipelines.clips.store import Store
-from pipelines.monitoring.progress import TrainingLog
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.samplers import Degraded, Stored
 from pipelines.training.learners import Learner
+from pipelines.training.monitoring.reporter import TrainingLog
 from pipelines.training.optimisation.muon import Muon, orthogonalise
 from pipelines.training.optimisation.schedules import cosine, rate
 from pipelines.training.optimisation.selection import describe

@@ -20,14 +20,14 @@ from torch._inductor.exc import InductorError, InvalidCxxCompiler
 import models
 from models.common.blocks import residual_blocks
 from pipelines.clips.store import Store
-from pipelines.monitoring import Images, Metrics
-from pipelines.monitoring.progress import TrainingLog
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training import loop, validation
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.learners import Learner
+from pipelines.training.monitoring import Images, Metrics
+from pipelines.training.monitoring.reporter import TrainingLog
 from pipelines.training.objectives.losses import charbonnier
 from pipelines.training.optimisation.schedules import cosine
 from pipelines.training.restoration import Restoration

@@ -21,7 +21,7 @@ from torch.nn import functional as F
 import models
 from models import Network, spynet
 from pipelines import params, weights
-from pipelines.metrics import perceptual
+from pipelines.evaluation.metrics import perceptual
 from pipelines.priors import flows, kinds, masks
 from pipelines.restoring.restore import restore
 from pipelines.restoring.runners import with_offloading

@@ -14,12 +14,12 @@ import psutil
 import torch
 from torch import Tensor, nn
 
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Optimiser, Schedule
 from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch
 from pipelines.training.learners import Learner
+from pipelines.training.monitoring import Images, Metrics
 
 
 @dataclass

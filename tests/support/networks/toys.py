@@ -15,11 +15,11 @@ import torch
 from torch import Tensor, nn
 from torch.func import functional_call
 
-from pipelines.monitoring import Images, Metrics
 from pipelines.params import Schedule
 from pipelines.training import loop
 from pipelines.training.batches.crops import Batch
 from pipelines.training.learners import Group, Learner
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.state import State, save
 from tests.support.moving import schedule
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import product
 
+from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params, Suite
 from pipelines.report.analysis.tables.parts import Pair
-from pipelines.results import Cell, Scores
 
 
 def find(cells: Iterable[Cell]) -> dict[tuple[str, str, str], Cell]:

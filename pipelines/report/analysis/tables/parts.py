@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Literal
 
-from pipelines import metrics as registry
+from pipelines.evaluation import metrics as registry
 from pipelines.report.analysis.statistics import Difference
 from pipelines.report.papers import verdicts
 

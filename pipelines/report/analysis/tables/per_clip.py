@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 
+from pipelines.evaluation.results import Cell, ClipScores, Scores
 from pipelines.report.analysis.tables.lookup import metrics_in, scored
 from pipelines.report.analysis.tables.parts import ClipTable, Heading, Pair, Place, Row, heading
 from pipelines.report.analysis.tables.ranking import partial_among, rank_scores
 from pipelines.report.analysis.tables.remarks import explained
-from pipelines.results import Cell, ClipScores, Scores
 
 
 def clip_tables(

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from pipelines import metrics as registry
 from pipelines.evaluation import flat_frames, versions
+from pipelines.evaluation import metrics as registry
+from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params, Suite
 from pipelines.report.analysis import titles
 from pipelines.report.analysis.tables.lookup import find, metrics_in, pairs_of
@@ -20,7 +21,6 @@ from pipelines.report.analysis.tables.remarks import (
     footnotes,
     why_missing,
 )
-from pipelines.results import Cell, Scores
 
 
 def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
 
+from pipelines.evaluation.results import Cell, ClipScores
 from pipelines.report.analysis.tables.parts import Entry, Heading, Mark
-from pipelines.results import Cell, ClipScores
 
 
 def rank(values: Sequence[float | None], metric: Heading) -> list[Mark]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis.tables.lookup import find
 from pipelines.report.analysis.tables.parts import Beside, Entry, Heading, Pair, named
 from pipelines.report.papers import verdicts
 from pipelines.report.papers.comparable import other_prior, other_profile
-from pipelines.results import Cell, Scores
 
 PARTIAL = "scored on a part of the frames, and so not ranked"
 

@@ -20,7 +20,8 @@ from ray.cluster_utils import Cluster
 from ray.util.placement_group import placement_group_table
 
 import models
-from pipelines import metrics, params
+from pipelines import params
+from pipelines.evaluation import metrics
 from pipelines.restoring import devices
 from pipelines.runtime import doctor, placement
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, priority, sizing, trainer

@@ -26,12 +26,12 @@ from pipelines.clips.corpora import by_code
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.degradations import recipes
-from pipelines.monitoring import Images, Metrics
 from pipelines.runtime.ray import driver, file_cache, store_builder, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 from pipelines.training.loop import fit
+from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.state import final_weights, load
 from pipelines.training.tasks import restoration_task
 from tests.support import moving, side, two_nodes

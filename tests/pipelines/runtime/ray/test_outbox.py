@@ -13,12 +13,12 @@ import numpy as np
 import pytest
 from mlflow import MlflowClient
 
-from pipelines.monitoring import Images, Metrics
 from pipelines.runtime import tracking
 from pipelines.runtime.ray import outbox, trainer
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.tracking import Run
 from pipelines.support.errors import VSRError
+from pipelines.training.monitoring import Images, Metrics
 from tests.support.networks.toys import Inner, recipe
 from tests.support.servers import free_port, mlflow_server
 

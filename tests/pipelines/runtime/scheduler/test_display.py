@@ -18,12 +18,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from rich.console import Console
 
-from pipelines.monitoring.progress import TrainingLog
 from pipelines.runtime.scheduler import plan, repro
 from pipelines.runtime.scheduler.display import LineDisplay, RunningStage, TableDisplay
 from pipelines.runtime.scheduler.plan import Times, duration, format_duration, summary
 from pipelines.support.console import logs, status
 from pipelines.support.console.progress import Progress
+from pipelines.training.monitoring.reporter import TrainingLog
 
 TRAIN, RESTORE, SCORE = (
     "train@basicvsr_plusplus_metasr",

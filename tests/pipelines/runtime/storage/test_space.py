@@ -8,10 +8,10 @@ import yaml
 from dvc.repo import Repo
 
 from pipelines import params
+from pipelines.clips.video.reader import VideoReader
 from pipelines.runtime.dvc import lineage
 from pipelines.runtime.storage import corpus_sizes, space
 from pipelines.support.errors import VSRError
-from pipelines.video.reader import VideoReader
 from tests.support.front_door import film, moving, put, run_ffmpeg
 
 VIDEOS = {"kind": "videos", "source": "films", "split": "train", "splits": {"b": "test"}}

@@ -17,8 +17,8 @@ from sqlalchemy import event
 from sqlalchemy.engine import Engine
 
 from docs.mlflow import screenshots
+from pipelines.evaluation.results import load, read
 from pipelines.params import Params
-from pipelines.results import load, read
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import tracked, web
 from tests.support import fabricated

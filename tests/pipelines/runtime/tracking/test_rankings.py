@@ -18,7 +18,7 @@ from mlflow import MlflowClient
 from PIL import Image, ImageColor
 
 from docs.mlflow import screenshots
-from pipelines import results
+from pipelines.evaluation import results
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import colours
 from pipelines.runtime import experiments, tracking

@@ -15,16 +15,16 @@ from mlflow import MlflowClient
 from mlflow.entities import Run
 
 import vsr
-from pipelines import metrics
-from pipelines import results as results_
+from pipelines.clips.video.images import read_picture
+from pipelines.evaluation import metrics
+from pipelines.evaluation import results as results_
+from pipelines.evaluation.results import Cell, Cost, Result, Scores, Timing, load
 from pipelines.params import Params
-from pipelines.results import Cell, Cost, Result, Scores, Timing, load
 from pipelines.runtime import tracking
 from pipelines.runtime.branches import Branch
 from pipelines.runtime.tracking import stage_runs, tracked
 from pipelines.support.disk.digests import sha256
 from pipelines.training import saved_network
-from pipelines.video.images import read_picture
 from tests.support import fabricated
 from tests.support.stage_stubs import DIGEST, stage
 

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from pipelines import params
-from pipelines.video.images import encode_png
+from pipelines.clips.video.images import encode_png
 from tests.pipelines.tools.basicsr.miniature import options
 from tests.support.front_door import moving
 

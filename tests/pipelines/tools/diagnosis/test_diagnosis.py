@@ -17,21 +17,21 @@ import pytest
 import skimage.data
 import torch
 
-from pipelines import params, video
-from pipelines.clips import media
+from pipelines import params
+from pipelines.clips import media, video
+from pipelines.clips.video import quantisers
+from pipelines.clips.video.process import find_binary
 from pipelines.degradations import filtering, recipes
+from pipelines.degradations.estimation import estimator
+from pipelines.degradations.estimation.estimate import Estimate, Unknown
+from pipelines.degradations.estimation.spectra import luma, mirrored, spectra, transposed
 from pipelines.degradations.steps.jpeg import jpeg
-from pipelines.diagnosis import estimator
-from pipelines.diagnosis.estimate import Estimate, Unknown
-from pipelines.diagnosis.spectra import luma, mirrored, spectra, transposed
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis import codec_estimate, frames, recipe
 from pipelines.tools.diagnosis import noise as kinds
 from pipelines.tools.diagnosis.diagnose import Diagnosis, diagnose
 from pipelines.tools.diagnosis.halos import halos
 from pipelines.tools.diagnosis.look import eight, look
-from pipelines.video import quantisers
-from pipelines.video.process import find_binary
 from tests.support.front_door import Vsr, error, moving, put, tree
 
 RATE = Fraction(25)

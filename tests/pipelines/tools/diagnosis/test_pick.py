@@ -19,12 +19,12 @@ from rich.console import Console
 from scipy.stats import ttest_rel
 
 import models
-from pipelines import results
 from pipelines.clips import media
 from pipelines.degradations import filtering, recipes
-from pipelines.diagnosis.severity import Severity
+from pipelines.degradations.estimation.severity import Severity
+from pipelines.evaluation import results
 from pipelines.params import Diagnosed, Recipe
-from pipelines.report.analysis import footage as own
+from pipelines.report.analysis import footage_ranking as own
 from pipelines.report.render import formats
 from pipelines.report.render.page import write
 from pipelines.support.errors import VSRError

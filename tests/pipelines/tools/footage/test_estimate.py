@@ -24,7 +24,7 @@ def test_a_long_job_is_forecast_and_its_frames_are_the_same(tmp_path, monkeypatc
 def test_the_count_moves_within_a_pass_and_never_finishes_it(monkeypatch):
     now, counts = 0, []
     monkeypatch.setattr(
-        "pipelines.tools.footage.progress.time", SimpleNamespace(monotonic=lambda: now)
+        "pipelines.tools.footage.frame_counter.time", SimpleNamespace(monotonic=lambda: now)
     )
     progress = estimate.PassProgress(SimpleNamespace(frames=counts.append), 2, total=15, window=10)
     for moment, arrived, shown in (7, 0, 3), (40, 0, 9), (40, 10, 10), (48, 0, 12), (99, 0, 14):

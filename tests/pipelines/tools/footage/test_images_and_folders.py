@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from PIL import Image, ImageCms, PngImagePlugin
 
-from pipelines.video.transparency import visible_colours
+from pipelines.clips.video.transparency import visible_colours
 from tests.support.front_door import error, film, moving, nonsense
 
 PROFILE = ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes()

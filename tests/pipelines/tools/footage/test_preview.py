@@ -19,8 +19,8 @@ from hypothesis import strategies as st
 from skimage import data
 
 from models.common.resize import imresize
+from pipelines.clips.video.images import read_picture, write_png
 from pipelines.tools.footage import preview
-from pipelines.video.images import read_picture, write_png
 
 TILE, GAP, MARGIN = preview.TILE, preview.GAP, preview.MARGIN
 

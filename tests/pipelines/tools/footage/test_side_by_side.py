@@ -4,7 +4,8 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines import api, video
+from pipelines import api
+from pipelines.clips import video
 from pipelines.tools.footage.side_by_side import open_sample, restore_excerpt
 from tests.support import films
 from tests.support.front_door import moving, put

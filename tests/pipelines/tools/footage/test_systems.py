@@ -13,17 +13,18 @@ from skimage import data
 import models
 from benchmarks.quality import knockouts
 from models.common import registry
-from pipelines import api, params, synthetic
+from pipelines import api, params
+from pipelines.clips import synthetic
 from pipelines.clips.media import open_source
+from pipelines.clips.video.process import find_binary
 from pipelines.params import Parallax, Rendered
 from pipelines.restoring.scenes import Cuts
 from pipelines.tools.footage import guidance
-from pipelines.tools.footage.cluster import ClusterRestorer
+from pipelines.tools.footage.on_cluster import ClusterRestorer
 from pipelines.tools.footage.restorer import Restorer
 from pipelines.training.objectives.losses import texture
-from pipelines.video.process import find_binary
 from pipelines.workspace import studies
-from tests.pipelines.tools.footage.test_cluster import InProcess
+from tests.pipelines.tools.footage.test_on_cluster import InProcess
 from tests.support.front_door import error, put
 
 DCGU = "basicvsr_plusplus_dcgu_collage"

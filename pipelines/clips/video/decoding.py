@@ -1,0 +1,237 @@
+"""Decodes video files to RGB frames."""
+
+from __future__ import annotations
+
+import itertools
+import shlex
+from collections.abc import Callable, Generator, Iterator
+from dataclasses import replace
+from fractions import Fraction
+from pathlib import Path
+
+import av
+import numpy as np
+from av.filter import Graph
+
+from pipelines.clips.video.fields import Fields
+from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format
+from pipelines.clips.video.probing import HD, VideoInfo, probe
+from pipelines.clips.video.process import damaged
+from pipelines.clips.video.reader import VideoReader, rotated
+from pipelines.clips.video.transparency import Alpha
+from pipelines.support.errors import VSRError, unknown
+
+_CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "vp3"})
+"""Codecs whose chroma samples are centred between pixels; all others are left-sited."""
+
+GIVEN_MATRICES = {"bt601": "smpte170m", "bt709": "bt709", "bt2020": "bt2020nc"}
+GIVEN_RANGES = {"limited": "tv", "full": "pc"}
+"""ffmpeg's names of the colour matrices and ranges that users can give."""
+
+READABLE = frozenset(
+    {".3g2", ".3gp", ".asf", ".avi", ".divx", ".dv", ".f4v", ".flv", ".gif", ".m2t", ".m2ts",
+     ".m2v", ".m4v", ".mjpeg", ".mjpg", ".mkv", ".mov", ".mp4", ".mpe", ".mpeg", ".mpg", ".mts",
+     ".mxf", ".nut", ".ogm", ".ogv", ".rm", ".rmvb", ".ts", ".vob", ".webm", ".wmv", ".y4m", ".yuv"}
+)  # fmt: skip
+"""Suffixes of the files that count as videos."""
+
+
+def decode(
+    path: Path,
+    info: VideoInfo | None = None,
+    *,
+    deep: bool = False,
+    alpha: Alpha = "refuse",
+    kept: range | None = None,
+    fields: Fields | None = None,
+) -> Generator[np.ndarray, None, None]:
+    """Yield all frames of a video: (H, W, 3) RGB, or (H, W, 4) RGBA if `alpha` is "keep".
+
+    Frames are uint8, or uint16 of full scale if the file has more than 8 bits. Each is yielded
+    once, whatever its time stamp, and rotated as the file says. A dropped frame of an AVI repeats
+    the previous one.
+
+    Args:
+        path: the file.
+        info: the result of `probe`, if known.
+        deep: accept more than 8 bits per channel.
+        alpha: how to read transparency.
+        kept: the consecutive frames to yield; None for all.
+        fields: how to deinterlace those frames; None to leave them as they are.
+
+    Raises:
+        VSRError: see `probe` and `check_pixels`. Damage is reported when decoding reaches it.
+    """
+    info = info or probe(path)
+    check_pixels(path, info, deep=deep, alpha=alpha)
+    with VideoReader(path, info.raw) as file:
+        to_rgb = rgb_converter(info, alpha == "keep")
+        frames = _displayed_frames(file, info, kept)
+        for frame in fields.undone(frames) if fields else frames:
+            yield rotated(to_rgb(frame), file.rotation)
+
+
+def rgb_converter(info: VideoInfo, alpha: bool = False) -> Callable[[av.VideoFrame], np.ndarray]:
+    """Return the function with which `decode` converts a video's frames, before it rotates them."""
+    siting = "center" if info.codec in _CENTRED else "left"
+    return _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha), info.range)
+
+
+def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:
+    """Yield the stored, unrotated luma of each frame, (H, W) uint8. Arguments as in `decode`."""
+    with VideoReader(path, info.raw) as file:
+        for frame in _displayed_frames(file, info, kept):
+            yield frame.to_ndarray(format="gray")
+
+
+def _displayed_frames(
+    file: VideoReader, info: VideoInfo, kept: range | None
+) -> Iterator[av.VideoFrame]:
+    """Yield the displayed frames with the indices `kept`; repeats fill in for dropped frames."""
+
+    def repeated() -> Iterator[av.VideoFrame]:
+        count = 0
+        for count, frame in enumerate(file.frames(), start=1):
+            yield from [frame] * (1 if info.repeats is None else int(info.repeats[count - 1]))
+        expected = info.frames if info.repeats is None else len(info.repeats)
+        if count != expected:
+            raise damaged(file.path, f"it has {expected} frames, of which {count} can be decoded")
+
+    return repeated() if kept is None else itertools.islice(repeated(), kept.start, kept.stop)
+
+
+def matrix_of(info: VideoInfo) -> str:
+    """The colour matrix to decode a file with: its tag, or what players assume by its size."""
+    if info.rgb:
+        return "bt709"
+    height, width = info.coded
+    return info.matrix or ("bt709" if height >= HD or width >= 1280 else "smpte170m")
+
+
+def with_colours(info: VideoInfo, matrix: str | None, levels: str | None) -> VideoInfo:
+    """Fill in a video's missing colour matrix and range from --matrix and --range.
+
+    `matrix` is a key of `GIVEN_MATRICES`, and `levels` one of `GIVEN_RANGES`. Tags in the file take
+    precedence, and RGB videos are unchanged.
+
+    Raises:
+        VSRError: a name is unknown.
+    """
+    for option, name, known in (
+        ("--matrix", matrix, GIVEN_MATRICES),
+        ("--range", levels, GIVEN_RANGES),
+    ):
+        if name is not None and name not in known:
+            raise unknown(option, name, known)
+    if info.rgb:
+        return info
+    return replace(
+        info,
+        matrix=info.matrix or GIVEN_MATRICES.get(matrix or ""),
+        range=info.range or GIVEN_RANGES.get(levels or ""),
+    )
+
+
+def colour_notes(info: VideoInfo, matrix: str | None, levels: str | None) -> list[str]:
+    """Notes on a video's guessed colour matrix and range, and on tags that overrule the user.
+
+    The arguments are those of `with_colours`.
+    """
+    if info.rgb or info.grey:
+        return []
+    notes = []
+    used = SCALE_MATRICES.get(matrix_of(info), matrix_of(info))
+    if info.matrix is None:
+        notes.append(
+            f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with "
+            "--matrix)"
+        )
+    elif matrix and matrix != used:
+        notes.append(f"it is tagged as {used}, which --matrix does not change")
+    if info.range is None:
+        notes.append("it has no tag of its range, and is read as limited (set it with --range)")
+    elif levels and GIVEN_RANGES[levels] != info.range:
+        notes.append("it is tagged with the other range, which --range does not change")
+    return notes
+
+
+def check_pixels(path: Path, info: VideoInfo, *, deep: bool, alpha: Alpha) -> None:
+    """Check that a video's bit depth, transparency and colour matrix can be decoded as asked.
+
+    Raises:
+        VSRError: it has transparency or more than 8 bits, which the caller did not ask for; the
+            message gives a command that converts it. Or its colours are YCgCo, which ffmpeg's
+            filter `scale` cannot convert.
+    """
+    if info.matrix == "ycgco" and not info.rgb:
+        raise VSRError(
+            f"{path} has colours in YCgCo, which are not supported: encode it again with another "
+            "colour matrix."
+        )
+    if info.alpha and alpha == "refuse":
+        raise VSRError(
+            f"{path} has transparency ({info.pixels}), frames are opaque RGB: drop it, e.g. with "
+            f"`{_conversion(path, 'format=yuv420p', 'opaque')}`, or let `vsr restore` drop it "
+            "(--no-alpha) or restore it (--alpha)."
+        )
+    if info.depth > 8 and not deep:
+        raise VSRError(
+            f"{path} has {info.depth} bits per colour ({info.pixels}), frames have 8: convert it, "
+            f"e.g. `{_conversion(path, 'format=yuv420p', '8bit')}`."
+        )
+
+
+def _conversion(path: Path, filters: str, suffix: str) -> str:
+    """An ffmpeg command to suggest to the user, which writes a filtered copy of a video."""
+    source, target = (shlex.quote(name) for name in (path.name, f"{path.stem}_{suffix}.mkv"))
+    return f"ffmpeg -i {source} -vf {filters} -crf 12 -c:a copy {target}"
+
+
+class _RgbConverter:
+    """Converts decoded frames to full-range RGB with an ffmpeg filter graph.
+
+    The graph is rebuilt when the size, pixel format or colour tags of the frames change.
+    """
+
+    def __init__(self, matrix: str, siting: str, pixels: str, levels: str | None) -> None:
+        self._matrix, self._siting, self._pixels, self._levels = matrix, siting, pixels, levels
+        self._kind: tuple[object, ...] = ()
+
+    def __call__(self, frame: av.VideoFrame) -> np.ndarray:
+        kind = (frame.width, frame.height, frame.format.name, frame.colorspace, frame.color_range)
+        if kind != self._kind:
+            self._kind, self._graph = kind, self._build(frame)
+        self._graph.push(frame)
+        return np.asarray(self._graph.pull().to_ndarray())
+
+    def _build(self, frame: av.VideoFrame) -> Graph:
+        graph = Graph()
+        graph.threads = 1
+        source = graph.add_buffer(
+            width=frame.width,
+            height=frame.height,
+            format=frame.format,
+            time_base=frame.time_base or Fraction(1, 1000),
+        )
+        matrix = SCALE_MATRICES.get(self._matrix, self._matrix)
+        yuv_options = {} if frame.format.is_rgb else {"in_color_matrix": matrix}
+        # The file has no range tag, and the user has given one.
+        if yuv_options and self._levels and not frame.color_range:
+            yuv_options["in_range"] = self._levels
+        options = {
+            **yuv_options,
+            "in_chroma_loc": self._siting,
+            "out_range": "pc",
+            "flags": SWSCALE,
+        }
+        last = source
+        for name, arguments in (
+            ("scale", options),
+            ("format", {"pix_fmts": self._pixels}),
+            ("buffersink", {}),
+        ):
+            node = graph.add(name, **arguments)
+            last.link_to(node)
+            last = node
+        graph.configure()
+        return graph

@@ -1,0 +1,497 @@
+"""Reads the tracks of a video file and decodes its frames with PyAV, which includes libav."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import struct
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from fractions import Fraction
+from pathlib import Path
+from typing import Any, cast
+
+import av
+import numpy as np
+from av.sidedata.sidedata import Type as SideData
+from av.stream import Discard
+
+from pipelines.clips.video.process import damaged, url, without_tags
+from pipelines.clips.video.raw import Raw, is_raw, named
+from pipelines.support import limits
+from pipelines.support.errors import VSRError
+
+_BROADCAST = {"mpegts", "mpeg"}
+"""Containers of broadcast recordings, which may begin and end in the middle of the stream."""
+_DAMAGE = re.compile(
+    r"ended prematurely|partial file|moov atom not found|Truncating packet", re.IGNORECASE
+)
+
+# PyAV fails on a frame with a type of side data that it has no name for, such as EXIF. Map those
+# types to one that is never read here.
+SideData._missing_ = classmethod(lambda kinds, value: kinds.VIDEO_HINT)  # type: ignore[method-assign,assignment]
+
+
+@dataclass(frozen=True)
+class Sound:
+    """An audio track: ffmpeg's name of its codec, and its start in seconds into the file."""
+
+    codec: str
+    start: Fraction
+
+
+@dataclass(frozen=True)
+class Extras:
+    """The contents of a video file besides its frames and audio.
+
+    Attributes:
+        subtitles: the codec of each subtitle track.
+        attachments, chapters: how many the file has.
+        tags: the file's (key, value) tags.
+        covers: the indices of the video streams that are cover images.
+        timecode: the timecode of the first frame.
+        titles: (ffmpeg's specifier such as `a:0`, title) for each track with a title.
+        others: the names of the contents that a remade video loses.
+    """
+
+    subtitles: tuple[str, ...] = ()
+    attachments: int = 0
+    chapters: int = 0
+    tags: tuple[tuple[str, str], ...] = ()
+    covers: tuple[int, ...] = ()
+    timecode: str | None = None
+    titles: tuple[tuple[str, str], ...] = ()
+    others: tuple[str, ...] = ()
+
+    def without_timecode(self) -> Extras:
+        """A copy for retimed frames: the timecode is removed and listed as lost in `others`."""
+        if self.timecode:
+            return replace(self, timecode=None, others=(*self.others, "timecode"))
+        return self
+
+
+class VideoReader:
+    """A context manager that opens a video file with a single-threaded decoder.
+
+    For a raw `.yuv` file, `raw` overrides the format in its name. `rough` skips the decoder's
+    deblocking filter for the frames that no other frame depends on.
+    """
+
+    def __init__(self, path: Path, raw: Raw | None = None, *, rough: bool = False) -> None:
+        if not path.is_file():
+            raise VSRError(
+                f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path "
+                "of a video file."
+            )
+        self.raw = (raw or named(path)) if is_raw(path) else None
+        if not self.raw and not _has_complete_boxes(path):
+            raise damaged(path, "it ends before its header says")
+        self.path = path
+        self._rough = rough
+        self.rotation: tuple[bool, bool, bool] | None = None
+        """How to rotate decoded frames, see `rotated`; None before the first frame."""
+        # (pts, dts) of the packets of displayed frames
+        self._stamps: list[tuple[int | None, int | None]] = []
+        self._failed_first = self._failed_last = 0
+        self._has_sought = False
+        self._stack = contextlib.ExitStack()
+
+    def __enter__(self) -> VideoReader:
+        kind, options = (
+            ("rawvideo", self.raw.options(self.path))
+            if self.raw
+            else (_forced_format(self.path), {})
+        )
+        # libav decodes a frame when it opens a file; keep it from doing so with oversized frames.
+        options["max_pixels"] = str(min(2 * limits.PIXELS.most + 2**16, 2**31 - 1))
+        self._log = self._stack.enter_context(_capture_log())
+        try:
+            self.container = self._stack.enter_context(
+                open_file(self.path, format=kind, options=options)
+            )
+        except (av.FFmpegError, OSError, ValueError) as error:
+            self._stack.close()
+            limits.check_frame(_refused_size(self._log) or (0, 0), self.path)
+            raise damaged(self.path, _reason(error, self._log)) from error
+        videos = [stream for stream in self.container.streams.video if not _is_cover(stream)]
+        if not videos:
+            self._stack.close()
+            raise VSRError(f"{self.path} has no video stream: give a video file.")
+        self.stream = videos[0]
+        if self.stream.codec_context is None:
+            self._stack.close()
+            raise VSRError(
+                f"{self.path} has a video stream for which ffmpeg has no decoder: export it from "
+                "the program that made it, as H.264, ProRes or FFV1."
+            )
+        self.decoder = self.stream.codec_context
+        try:
+            limits.check_frame(
+                _refused_size(self._log) or (self.decoder.height, self.decoder.width), self.path
+            )
+        except VSRError:
+            self._stack.close()
+            raise
+        if self.stream.metadata.get("alpha_mode") == "1":
+            # VP8 and VP9 store alpha as a second image, which only libvpx decodes.
+            self.decoder = cast(
+                Any,
+                av.CodecContext.create(
+                    "libvpx" if self.decoder.name == "vp8" else "libvpx-vp9", "r"
+                ),
+            )
+        self.decoder.thread_count = 1
+        self.decoder.options = {"err_detect": "explode"}
+        if self._rough:
+            self.decoder.options["skip_loop_filter"] = "noref"
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    def seek(self, stamp: int) -> bool:
+        """Let `frames` begin at a keyframe near a time in the stream's ticks, usually before it.
+
+        Call it before any frame is decoded. Returns False if the container cannot seek there.
+        """
+        try:
+            self.container.seek(stamp, stream=self.stream)
+        except av.FFmpegError:
+            return False
+        self._has_sought = True
+        return True
+
+    def _packets(self) -> Iterator[av.Packet]:
+        """Yield the video's packets. After `seek`, leave out those that need earlier ones."""
+        packets = self.container.demux(self.stream)
+        if self._has_sought:
+            keyframe = next((packet for packet in packets if packet.is_keyframe), None)
+            if keyframe is None:
+                return
+            yield keyframe
+            for packet in packets:
+                # An open group of pictures has frames that are displayed before its keyframe.
+                if packet.pts is None or keyframe.pts is None or packet.pts > keyframe.pts:
+                    yield packet
+        else:
+            yield from packets
+
+    def frames(self) -> Iterator[av.VideoFrame]:
+        """Yield the decoded frames in display order.
+
+        Undecodable frames at the start and end of a broadcast recording are skipped.
+
+        Raises:
+            VSRError: any other frame is damaged, or the stream is encrypted.
+        """
+        shown = 0
+        fault = None
+        broadcast = self.container.format.name in _BROADCAST
+        try:
+            for packet in self._packets():
+                if packet.has_sidedata("encryption_info"):
+                    raise VSRError(f"{self.path} is encrypted: decrypt it first.")
+                if packet.size and not packet.is_discard:
+                    self._stamps.append((packet.pts, packet.dts))
+                try:
+                    decoded = self.decoder.decode(packet)
+                except av.FFmpegError as error:
+                    if not broadcast:
+                        raise damaged(self.path, _reason(error, self._log)) from error
+                    if shown:
+                        fault = error
+                        self._failed_last += 1
+                    else:
+                        self._failed_first += 1
+                    continue
+                if fault and packet.size:
+                    raise damaged(self.path, _reason(fault, self._log))
+                for frame in decoded:
+                    if self.rotation is None:
+                        self.rotation = _rotation(frame)
+                    shown += 1
+                    yield frame
+        except av.FFmpegError as error:
+            raise damaged(self.path, _reason(error, self._log)) from error
+
+    def check(self) -> None:
+        """Check libav's log for damage that did not stop the decoder.
+
+        Raises:
+            VSRError: the file is truncated.
+        """
+        for _, _, line in self._log:
+            if _DAMAGE.search(line):
+                raise damaged(self.path, without_tags(line))
+
+    def avi_slots(self, stamps: list[int | None]) -> list[int] | None:
+        """The positions of an AVI's frames among its chunks; None for other containers.
+
+        AVI stores no times. A frame's time is its position, and an empty chunk repeats the previous
+        frame. The positions are libav's presentation time stamps, `stamps`, if those increase from
+        frame to frame, and otherwise its decoding time stamps.
+        """
+        if self.container.format.name != "avi":
+            return None
+        shown = [pts for pts in stamps if pts is not None]
+        if len(shown) == len(stamps) and all(a < b for a, b in zip(shown, shown[1:], strict=False)):
+            return shown
+        return sorted(dts for _, dts in self._stamps if dts is not None)
+
+    def lost(self, stamps: list[int | None]) -> tuple[int, int]:
+        """Count the undecodable frames at the (start, end) of a broadcast recording.
+
+        `stamps` are the presentation time stamps of the decoded frames.
+        """
+        begin = stamps[0]
+        earlier_packets = sum(
+            1 for pts, _ in self._stamps if pts is not None and begin is not None and pts < begin
+        )
+        broadcast = self.container.format.name in _BROADCAST
+        return (max(earlier_packets, self._failed_first) if broadcast else 0), self._failed_last
+
+    def pixel_aspect(self) -> Fraction:
+        """A stored pixel's width divided by its height, from the container or else the stream."""
+        for ratio in (
+            self.stream.sample_aspect_ratio,
+            self.stream.codec_context.sample_aspect_ratio,
+        ):
+            if ratio and ratio != 1 and ratio > 0:
+                return Fraction(ratio)
+        return Fraction(1)
+
+    def sound(self, origin: Fraction) -> tuple[Sound, ...]:
+        tracks = []
+        for stream in self.container.streams.audio:
+            start = (
+                Fraction(0)
+                if stream.start_time is None
+                else stream.start_time * Fraction(stream.time_base or 0) - origin
+            )
+            tracks.append(Sound(codec_name(stream), start))
+        return tuple(tracks)
+
+    def extras(self, within: set[str]) -> Extras:
+        streams = self.container.streams
+        subtitles = tuple(map(codec_name, streams.subtitles))
+        attached = sum(1 for stream in streams if stream.type == "attachment")
+        tags = _tags(self.container)
+        tags["creation_time"] = _utc(tags.get("creation_time", ""))
+        kept_tags = tuple(
+            sorted(
+                (key, tags[key])
+                for key in ("title", "artist", "comment", "creation_time", "date")
+                if tags.get(key)
+            )
+        )
+        covers = tuple(index for index, stream in enumerate(streams.video) if _is_cover(stream))
+        others = within | {
+            f"video track {number}" for number in range(2, len(streams.video) - len(covers) + 1)
+        }
+        for number, stream in enumerate(streams.data, start=1):
+            discarded = stream.discard == Discard.all  # as the chapters of a QuickTime file are
+            if not discarded and "timecode" not in stream.metadata:
+                others.add(f"data track {number}")
+        tracks = {"v:0": _tags(self.stream)}
+        for kind, of_kind in (("a", streams.audio), ("s", streams.subtitles)):
+            tracks |= {f"{kind}:{index}": _tags(track) for index, track in enumerate(of_kind)}
+        titles = tuple(
+            (name, title)
+            for name, track in tracks.items()
+            if (title := track.get("title") or track.get("name"))
+        )
+        timecode = tracks["v:0"].get("timecode") or tags.get("timecode")
+        return Extras(
+            subtitles,
+            attached,
+            len(self.container.chapters()),
+            kept_tags,
+            covers,
+            timecode,
+            titles,
+            tuple(sorted(others)),
+        )
+
+
+def open_file(path: Path, **options: Any) -> av.container.InputContainer:
+    """Open a file for reading, even if its tags are not UTF-8. `options` are those of `av.open`."""
+    if av.__version__.startswith("18."):  # later versions always decode tags like this
+        options["metadata_errors"] = "surrogateescape"
+    return av.open(url(path), "r", **options)
+
+
+def first_packet(path: Path, track: int) -> Fraction:
+    """The time of an audio track's first packet, in seconds on the file's own clock.
+
+    It is 0 for an empty track. Unlike the track's start time, it includes the encoder's priming
+    samples in every container.
+    """
+    with open_file(path) as file:
+        stream = file.streams.audio[track]
+        packet = next((packet for packet in file.demux(stream) if packet.size), None)
+        return Fraction((packet and packet.pts) or 0) * Fraction(stream.time_base or 0)
+
+
+def packet_sizes(path: Path, container: str) -> list[int]:
+    """The size in bytes of every packet of a file's first video stream, in coding order."""
+    with open_file(path, format=container) as file:
+        return [packet.size for packet in file.demux(file.streams.video[0]) if packet.size]
+
+
+def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
+    """The (time, duration) of every displayed packet of a stream, in ticks and display order."""
+    with open_file(path) as file:
+        packets = (
+            packet
+            for packet in file.demux(file.streams[stream])
+            if packet.size and not packet.is_discard
+        )
+        return sorted((packet.pts or 0, packet.duration or 0) for packet in packets)
+
+
+def side_data(frame: av.VideoFrame) -> Iterator[Any]:
+    """The side data of a frame. PyAV 18 iterates over the entries, PyAV 19 over their types."""
+    entries: Any = frame.side_data
+    return (entries[entry] if isinstance(entry, SideData) else entry for entry in entries)
+
+
+def _rotation(frame: av.VideoFrame) -> tuple[bool, bool, bool]:
+    """The (transpose, mirror, flip) flags for `rotated`, from a frame's display matrix.
+
+    The matrix (ISO/IEC 14496-12, 8.3.2) maps x' = a x + c y, y' = b x + d y. Quarter turns and
+    mirrors are exact; other angles become the nearest of them.
+    """
+    for data in side_data(frame):
+        if data.type == SideData.DISPLAYMATRIX:
+            a, b, _, c, d = struct.unpack("5i", bytes(data)[:20])
+            transposed = abs(b) > abs(a)
+            return transposed, (c if transposed else a) < 0, (b if transposed else d) < 0
+    return False, False, False
+
+
+def rotated(picture: np.ndarray, rotation: tuple[bool, bool, bool] | None) -> np.ndarray:
+    """Orient an (H, W, C) image for display.
+
+    The three flags of `rotation` transpose it, mirror it left to right and flip it upside down, in
+    that order.
+    """
+    if rotation is None or not any(rotation):
+        return picture
+    transposed, mirrored, flipped = rotation
+    picture = picture.transpose(1, 0, 2) if transposed else picture
+    picture = picture[:, ::-1] if mirrored else picture
+    return np.ascontiguousarray(picture[::-1] if flipped else picture)
+
+
+def _tags(of: av.container.Container | av.stream.Stream) -> dict[str, str]:
+    """The tags of a file or track, with lower-case keys; Matroska has them in upper case."""
+    return {
+        key.lower(): value.encode(errors="surrogateescape").decode(errors="replace")
+        for key, value in of.metadata.items()
+    }
+
+
+def codec_name(stream: av.stream.Stream) -> str:
+    """ffmpeg's name of a track's codec; "unknown" if it has no decoder."""
+    try:
+        return str(stream.codec_context.codec.canonical_name)
+    except (AttributeError, ValueError):  # without a decoder in ffmpeg, PyAV has no codec context
+        return "unknown"
+
+
+def _utc(written: str) -> str:
+    """Normalise a creation time to ffmpeg's UTC format, to the second; empty if it is invalid.
+
+    A time without a zone, as in AVI, is taken as UTC.
+    """
+    try:
+        time = datetime.fromisoformat(written.strip())
+    except ValueError:
+        return ""
+    return (
+        (time if time.tzinfo else time.replace(tzinfo=UTC))
+        .astimezone(UTC)
+        .strftime("%Y-%m-%dT%H:%M:%S.000000Z")
+    )
+
+
+@contextlib.contextmanager
+def _capture_log() -> Iterator[list[tuple[int, str, str]]]:
+    """Collect libav's errors of this thread, and keep them off the terminal."""
+    level, skip = av.logging.get_level(), av.logging.get_skip_repeated()
+    av.logging.set_level(av.logging.ERROR)
+    av.logging.set_skip_repeated(False)  # two files may have the same error
+    try:
+        with av.logging.Capture() as log:
+            yield log
+    finally:
+        av.logging.set_level(level)
+        av.logging.set_skip_repeated(skip)
+
+
+def _reason(error: BaseException, log: list[tuple[int, str, str]]) -> str:
+    """The first line of libav's log that reports damage, or else the error's own text."""
+    last = re.search(r"last error log: (.*)", str(error))
+    last_line = last[1] if last else None
+    line = next((line for _, _, line in log if _DAMAGE.search(line)), last_line)
+    return without_tags(line or getattr(error, "strerror", None) or str(error))
+
+
+def _refused_size(log: list[tuple[int, str, str]]) -> tuple[int, int] | None:
+    """The (height, width) that libav's log reports as too large; None if it reports none."""
+    matches = (re.search(r"Picture size (\d+)x(\d+)", line) for _, _, line in log)
+    match = next(filter(None, matches), None)
+    return (int(match[2]), int(match[1])) if match else None
+
+
+def _forced_format(path: Path) -> str | None:
+    """Return "mpegts" if the file begins like a transport stream, else None to let libav guess.
+
+    libav may mistake a transport stream that is cut at its start for the stream inside it.
+    """
+    with path.open("rb") as file:
+        head = file.read(188 * 8)
+    return "mpegts" if len(head) == 188 * 8 and set(head[::188]) == {0x47} else None
+
+
+def _is_cover(stream: av.stream.Stream) -> bool:
+    """Whether a video stream is a cover or thumbnail."""
+    return bool(stream.disposition & av.stream.Disposition.attached_pic)
+
+
+_BOXES = {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"moof", b"mfra", b"sidx", b"styp",
+          b"uuid", b"meta", b"pdin", b"pnot", b"ssix", b"prft", b"emsg", b"udta"}  # fmt: skip
+
+
+def _has_complete_boxes(path: Path) -> bool:
+    """False if an MP4 or QuickTime file is truncated: a top-level box extends beyond its end.
+
+    Without this check, a file that is cut exactly between two frames reads as a shorter, valid one.
+    Some phones and cameras append data after the last box (ISO/IEC 14496-12, 4.2); such data is
+    recognised by its unknown type. Files of other formats give True.
+    """
+    end = path.stat().st_size
+    position = 0
+    with path.open("rb") as file:
+        while position + 8 <= end:
+            file.seek(position)
+            header = file.read(16)
+            if position == 0 and header[4:8] not in {
+                b"ftyp",
+                b"moov",
+                b"mdat",
+                b"wide",
+                b"free",
+                b"skip",
+            }:
+                return True
+            size = int.from_bytes(header[:4])
+            if position and header[4:8] not in _BOXES:
+                return True
+            if size == 1:
+                size = int.from_bytes(header[8:16])
+            if size < 8:  # 0: the box extends to the end of the file; other values are padding
+                return True
+            position += size
+    return position <= end

@@ -1,1 +1,0 @@
-"""Support for earlier releases: the former names of modules, and `vsr migrate`."""

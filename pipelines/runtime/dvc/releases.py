@@ -1,0 +1,133 @@
+"""Tells which release wrote a workspace's dvc.yaml and the entries of its dvc.lock."""
+
+from __future__ import annotations
+
+import json
+import re
+from functools import cache
+from pathlib import Path
+
+from pipelines.runtime.dvc.lockfile import GRAPH, LOCK, Entries, Entry, by_path, read
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
+
+LINKS = re.compile(r"(stages|models)/sources/(\w+)")
+"""Matches the folders of symlinks to source files that version 2 stages depended on."""
+
+CURRENT = checkout.RELEASE
+
+_WRITTEN_BY = re.compile(rb"stages\.preflight\.code --release (\d+\.\d+)")
+
+TRAININGS = ("start@", "join@", "train@")
+
+
+def check_migrated(root: Path) -> None:
+    """Refuse an unmigrated workspace, in which DVC would rerun every training.
+
+    Raises:
+        VSRError: an earlier or a later release wrote dvc.lock or dvc.yaml.
+    """
+    check_not_newer(root)
+    text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
+    # A stage may still have the code of the last release, so that code alone shows nothing. Since
+    # 0.9, dvc.lock also names the release that wrote it.
+    earlier_code = released() if _names_earlier_release(text) else released(before="0.9")
+    old = any(
+        md5.encode() in text
+        for path, md5 in earlier_code
+        if path in (f"data/code/stages/{stage}.json" for stage in ("degrade", "start", "train"))
+    )
+    if old or (b"path: stages/" in text and any(map(version, read(root).values()))):
+        raise VSRError(
+            f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, "
+            "or all networks are trained again."
+        )
+    if has_old_graph(root):
+        raise VSRError(f"{root / GRAPH} is that of an earlier release: run `vsr migrate` first.")
+
+
+def check_not_newer(root: Path) -> None:
+    """Refuse a workspace that a colleague has upgraded, in which DVC would rerun every training.
+
+    Raises:
+        VSRError: a later release wrote dvc.lock or dvc.yaml.
+    """
+    for file in (root / LOCK, root / GRAPH):
+        found = _WRITTEN_BY.search(file.read_bytes()) if file.is_file() else None
+        if found and _numbers(release := found[1].decode()) > _numbers(CURRENT):
+            raise VSRError(
+                f"{file} was written by vsr {release}, and this is {CURRENT}: upgrade vsr, or all "
+                "networks are trained again."
+            )
+
+
+def has_old_graph(root: Path) -> bool:
+    """Whether dvc.yaml is that of an earlier release, which lacks stages and dependencies."""
+    graph = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
+    is_before_0_9 = b"data/code/stages/degrade.json" in graph and not _WRITTEN_BY.search(graph)
+    return is_before_0_9 or _names_earlier_release(graph)
+
+
+def _names_earlier_release(text: bytes) -> bool:
+    """Whether the text of dvc.yaml or dvc.lock says that an earlier release wrote it."""
+    found = _WRITTEN_BY.search(text)
+    return found is not None and _numbers(found[1].decode()) < _numbers(CURRENT)
+
+
+def of_version(entries: Entries, wanted: int) -> Entries:
+    """The dvc.lock entries that were written by version `wanted`, which is 1 or 2."""
+    return {name: entry for name, entry in entries.items() if version(entry) == wanted}
+
+
+def version(entry: Entry) -> int | None:
+    """The version that wrote a dvc.lock entry: 1, 2, or None for later and user-defined stages.
+
+    A version 1 stage depended on its source file, a version 2 stage on a folder of symlinks.
+    """
+    if module := re.match(r"python -m stages\.(\w+)", str(entry["cmd"])):
+        paths = by_path(entry, "deps")
+        return (
+            1
+            if f"stages/{module[1]}.py" in paths
+            else 2
+            if f"stages/sources/{module[1]}" in paths
+            else None
+        )
+    return None
+
+
+@cache
+def released(before: str = CURRENT) -> frozenset[tuple[str, str]]:
+    """The (path, DVC hash) of released code: 0.2's symlink folders, later releases' fingerprints.
+
+    Profiles and the recipes that users define are left out, and so are the releases from `before` on.
+    """
+    releases = json.loads(Path(__file__).with_name("released_code.json").read_text())
+    known: set[tuple[str, str]] = set()
+    for release, hashes in releases.items():
+        if _numbers(release) < _numbers(before):
+            known.update(hashes.items())
+    return frozenset(known)
+
+
+def _numbers(release: str) -> list[int]:
+    return [int(part) for part in release.split(".")]
+
+
+def stage_code(entry: Entry) -> set[tuple[str, str]]:
+    """The (path, hash) of a dvc.lock entry's stage fingerprint."""
+    return {
+        (path, str(item.get("md5")))
+        for path, item in by_path(entry, "deps").items()
+        if path.startswith("data/code/stages/")
+    }
+
+
+def is_before_cells(entry: Entry) -> bool:
+    """Whether a release up to 0.6 wrote a dvc.lock entry."""
+    return is_before(entry, "0.7")
+
+
+def is_before(entry: Entry, release: str) -> bool:
+    """Whether a release before this one, such as "0.9", wrote a dvc.lock entry."""
+    return bool(version(entry) or stage_code(entry) & released(before=release))

@@ -1,0 +1,54 @@
+"""Upgrades a workspace of an older release without retraining (docs/upgrading.md).
+
+`plan.py` computes the new files, `journal.py` backs up the old ones and writes the new,
+`lock_update.py` converts dvc.lock, `corpus_records.py` the records of corpora, and `work.py` renames the folders of interrupted trainings.
+Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import nullcontext
+from pathlib import Path
+
+from pipelines.runtime.dvc import lockfile, releases, workspace_lock
+from pipelines.tools.migration import journal, lock_update, plan, work
+from pipelines.workspace import creation
+
+
+def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> None:
+    """Migrate a workspace, or continue an interrupted migration.
+
+    Args:
+        root: the workspace.
+        say: receives a line for every change.
+        dry: only report the changes.
+
+    Raises:
+        VSRError: a file of the workspace is invalid, in which case nothing has changed; or DVC or
+            MLflow fails, in which case the next call continues the migration.
+    """
+    with nullcontext() if dry else workspace_lock.hold(root, "vsr migrate"):
+        planned, backup = journal.unfinished(root) or (plan.make(root), None)
+        if planned is None:
+            return say("Nothing to do: this workspace is up to date.")
+        for line in ["Continuing an interrupted migration."] * bool(backup) + planned.changes:
+            say(line)
+        if dry:
+            return say("Nothing has changed: run `vsr migrate` without --dry.")
+        backup = backup or journal.begin(root, planned)
+        journal.apply(root, planned, backup)
+        creation.ensure_repository(root)
+        before = lockfile.read(backup)
+        made = [name for name, entry in before.items() if releases.is_before_cells(entry)]
+        outdated = lock_update.relock(root, planned.kept, work.interrupted(root).values(), made)
+        for line in work.carry_over(root, before, planned.fingerprints):
+            say(line)
+        journal.finish(backup)
+    outdated += planned.edited
+    say(
+        f"Outdated, as their params, learning rates or data have changed: {', '.join(sorted(outdated))}."
+        if outdated
+        else "No finished training is outdated."
+    )
+    say(f"The files that were replaced are in {backup.relative_to(root)}.")

@@ -1,0 +1,63 @@
+"""Gives the corpora that a release before 0.9 ingested the inputs and notes that they have today."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from pipelines.clips import places
+from pipelines.graph.kind import Unit
+from pipelines.graph.kinds.ingest import NO_SPLITS
+from pipelines.graph.registry import kind_of
+from pipelines.params import Footage, Params
+from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.reuse import clip_sources, held_out, last_split, workspace
+from pipelines.runtime.storage.cache import md5_of
+
+
+def record_splits(root: Path, loaded: Params) -> list[str]:
+    """Write `splits/` as the ingested stores have it; that file could differ from them until 0.8.
+
+    Returns:
+        The `split` stages that have to run, and can.
+    """
+    stages = []
+    for name in _lacking_splits(lockfile.read(root), loaded):
+        corpus = loaded.corpora[name]
+        if not isinstance(corpus, Footage) or not corpus.hold_out:
+            continue
+        for choice in last_split.of_last_ingest(root, name, pull=False):
+            held_out.write(root, name, choice)
+        is_recorded = held_out.recorded(corpus, held_out.read(root, name)) is not None
+        if is_recorded or places.find(corpus.source, root).exists():
+            stages.append(f"split@{name}")
+    return stages
+
+
+def depend_on_splits(root: Path, loaded: Params) -> None:
+    """Add the dependency on `splits/` to each `ingest` in dvc.lock that lacks it."""
+    entries = lockfile.read(root)
+    for name in _lacking_splits(entries, loaded):
+        has_hold_out = getattr(loaded.corpora[name], "hold_out", None)
+        path = held_out.file_of(name).as_posix() if has_hold_out else NO_SPLITS
+        if (root / path).is_file():
+            entries[f"ingest@{name}"]["deps"].append(lockfile.item(path, md5_of(root / path)))
+    lockfile.write(root, entries)
+
+
+def note_sources(root: Path) -> None:
+    """Note which files each current clip came from, so that a new clip does not read all again."""
+    today = workspace.today(root, workspace.FinishedWork(root))
+    for stage in today.files.locked:
+        is_current = kind_of(stage).unit is Unit.FOOTAGE and today.reason(stage) is None
+        if is_current and (listing := today.files.list_sources(stage)):
+            clip_sources.note(root, today.key(stage), listing)
+
+
+def _lacking_splits(entries: lockfile.Entries, loaded: Params) -> list[str]:
+    """The corpora whose `ingest` in dvc.lock depends neither on `splits/` nor on its stand-in."""
+    names = []
+    for name in loaded.corpora:
+        deps = lockfile.hashes(entries.get(f"ingest@{name}", {}), "deps")
+        if deps and deps.keys().isdisjoint([held_out.file_of(name).as_posix(), NO_SPLITS]):
+            names.append(name)
+    return names

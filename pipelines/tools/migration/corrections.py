@@ -1,0 +1,124 @@
+"""Keeps the trainings and scores outdated that a corrected fault changes."""
+
+from __future__ import annotations
+
+from functools import cache, partial
+from pathlib import Path
+
+from pipelines.clips.store import MANIFEST, Store
+from pipelines.degradations.draw import all_steps
+from pipelines.graph.kind import Unit
+from pipelines.graph.registry import kind_of
+from pipelines.graph.stage_name import StageName
+from pipelines.params import Experiment, Params, Schedule, Training
+from pipelines.params.own_code import entries_in
+from pipelines.params.references import IN_STEP
+from pipelines.params.rising_rates import rate_rose
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import releases
+from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.support.detail import is_flat
+from pipelines.support.disk import digests
+from pipelines.support.errors import VSRError
+from pipelines.workspace import costs
+
+_OUTDATED = digests.md5(b"a learning rate that rose towards final_rate")
+"""A fingerprint's hash that no workspace has. Release 0.9 wrote it for its one correction."""
+
+
+def outdate_corrected(root: Path, loaded: Params, recorded: Entries, entries: Entries) -> None:
+    """Mark the converted `entries` of dvc.lock whose stages give another result today, in place.
+
+    `recorded` are the entries before the conversion. Those that it left as they are stay current.
+    """
+    has_flat_frames = cache(partial(_has_flat_frames, root, loaded))
+    for name, entry in entries.items():
+        old = recorded.get(name, {})
+        if entry == old:
+            continue
+        stage = StageName(name)
+        if any(dependency.get("md5") == _OUTDATED for dependency in old.get("deps", ())):
+            outdate(entry)  # an earlier migration found that, and the stage has not run since
+        elif stage.kind == "score" and has_flat_frames(stage.keys[-2]):
+            outdate(entry)
+        elif kind_of(stage.group).unit is Unit.TRAINING:
+            before_0_9 = not old or releases.is_before(old, "0.9")
+            if trains_differently(root, loaded, name, before_0_9):
+                outdate(entry)
+
+
+def outdate(entry: Entry) -> None:
+    """Give an entry of dvc.lock a recipe's fingerprint that no workspace has, in place."""
+    recipes = fingerprints.PROFILES, fingerprints.STARTS, fingerprints.RECIPES
+    for dependency in entry["deps"]:
+        if Path(dependency["path"]).parent in recipes:
+            dependency["md5"] = _OUTDATED
+
+
+def changed_trainings(loaded: Params) -> set[str]:
+    """The stages whose learning rate rose in the releases up to 0.8; a function of release 0.9."""
+    return {stage for stage, recipe in costs.schedules(loaded).items() if rate_rose(recipe)}
+
+
+def trains_differently(root: Path, loaded: Params, stage: str, before_0_9: bool) -> bool:
+    """Whether a stage gives other weights today than in an earlier release.
+
+    Args:
+        before_0_9: whether that release is 0.8 or older.
+    """
+    recipe = costs.schedules(loaded).get(stage)
+    if recipe is None:
+        return False
+    if (before_0_9 and rate_rose(recipe)) or _scheduler_stood_still(recipe):
+        return True
+    if not isinstance(recipe, Training):
+        return False
+    return _samples_differ(root, loaded, loaded.experiments[StageName(stage).key], recipe)
+
+
+def _scheduler_stood_still(recipe: Schedule) -> bool:
+    """Whether a recipe has one of timm's schedulers that counts updates, which 0.9 never advanced."""
+    return any(entry.options.get("t_in_epochs") is False for entry in entries_in(recipe))
+
+
+def _samples_differ(root: Path, loaded: Params, experiment: Experiment, recipe: Training) -> bool:
+    """Whether flips moved LR against HR, or frames without detail helped to select the weights.
+
+    If the clips are not here, only DUF's blur is recognised.
+    """
+    from pipelines.clips.levels import to_frame  # these import torch, which takes seconds
+    from pipelines.training.batches import samplers
+
+    hr = root / "data" / "hr" / experiment.corpus
+    lr = root / "data" / "lr" / experiment.corpus / experiment.degradation
+    is_stored = experiment.degradation != IN_STEP
+    flips = is_stored and bool(recipe.allowed_flips) and not recipe.keep_misregistration
+    if not flips and not recipe.selects:
+        return False
+    try:
+        plain = recipe.model_copy(update={"augment": None})  # its code need not be loaded
+        source = samplers.source(plain, Store(hr), Store(lr) if is_stored else None, {})
+        if flips and isinstance(source, samplers.Stored) and source.moved_by_flips:
+            return True
+        for view in source.views if recipe.selects else ():
+            if any(is_flat(to_frame(frame)) for frame in source.middle(view, samplers.CPU)["hr"]):
+                return True
+    except VSRError:
+        steps = all_steps(loaded.recipes.get(experiment.degradation, []))
+        mirrors = {"horizontal", "vertical"} & set(recipe.allowed_flips)
+        is_duf = any(getattr(step, "convention", None) == "duf" for step in steps)
+        return flips and bool(mirrors) and is_duf
+    return False
+
+
+def _has_flat_frames(root: Path, loaded: Params, corpus: str) -> bool:
+    """Whether a tested clip of a corpus has a frame without detail; false if they are not here."""
+    folder = root / "data" / "hr" / corpus
+    if corpus not in loaded.tests.corpora or not (folder / MANIFEST).is_file():
+        return False
+    store = Store(folder)
+    for name, clip in store.clips.items():
+        is_tested = clip.attributes.split == loaded.tests.corpora[corpus].split
+        if is_tested and any(map(is_flat, store.frames(name))):
+            return True
+    return False

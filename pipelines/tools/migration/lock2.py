@@ -1,0 +1,160 @@
+"""Converts the dvc.lock entries of release 0.2 and later ones.
+
+Current fingerprints replace their dependencies on code. The hashes of data stay.
+"""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from pathlib import Path
+
+from pipelines.graph.stage_name import StageName
+from pipelines.own_code import observed
+from pipelines.runtime.dependencies import fingerprints, used_files
+from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.runtime.dvc import lockfile, releases
+from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.runtime.storage.cache import Cache
+from pipelines.support import checkout
+from pipelines.support.disk import digests
+from pipelines.tools.migration import params2
+
+
+def convert(entries: Entries, root: Path, cache: Cache) -> Entries:
+    """Return all entries, with those of earlier releases rewritten to depend on the current code.
+
+    DVC then treats their outputs as up to date. The fingerprints in the workspace `root` must be
+    current.
+    """
+    released = releases.of_version(entries, 2) | of_released_code(entries)
+    converted = entries | {
+        name: _convert_entry(name, entry, root, cache) for name, entry in released.items()
+    }
+    # dvc.yaml gets today's commands, also for the stages whose code is still that of the release.
+    return converted | {
+        name: entry | {"cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1)}
+        for name, entry in converted.items()
+        if name in released or (released and releases.stage_code(entry))
+    }
+
+
+def of_released_code(entries: Entries) -> Entries:
+    """The dvc.lock entries that the stages of release 0.3 or a later one made.
+
+    The report is left out, because it is cheap to regenerate.
+    """
+    released = {}
+    for name, entry in entries.items():
+        for path, md5 in releases.stage_code(entry) & releases.released():
+            # The code of a small stage may not have changed since a release.
+            if name != "report" and md5 != _todays_md5(path):
+                released[name] = entry
+    # The fingerprint of a score with the workspace's own metrics is in no list. Such a score is as
+    # old as the frames that it scored.
+    for name, entry in entries.items():
+        if name.startswith("score") and name.replace("score", "restore", 1) in released:
+            released.setdefault(name, entry)
+    return released
+
+
+@cache
+def _todays_md5(path: str) -> str | None:
+    """The MD5 of a stage's fingerprint in this release; None if it has no such stage."""
+    try:
+        return digests.md5(fingerprints.content(Path(path), checkout.CODE))
+    except FileNotFoundError:
+        return None
+
+
+def on_disk(root: Path) -> dict[str, str]:
+    """The MD5 of each fingerprint that is now in the workspace, keyed by path."""
+    return {
+        file.relative_to(root).as_posix(): digests.md5(file.read_bytes())
+        for file in (root / fingerprints.FOLDER).rglob("*.json")
+    }
+
+
+def fingerprint(path: str) -> Path | None:
+    """The fingerprint that replaces an old dependency on code, or None if `path` is data."""
+    if fingerprints.is_fingerprint(Path(path)):
+        return Path(path)
+    if links := releases.LINKS.fullmatch(path):
+        return (
+            fingerprints.STAGES if links[1] == "stages" else fingerprints.NETWORKS
+        ) / f"{links[2]}.json"
+    return fingerprints.PARALLAX if path.rstrip("/") == params2.PARALLAX else None
+
+
+def _convert_entry(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
+    recorded = lockfile.by_path(entry, "deps")
+    code = {*filter(None, map(fingerprint, recorded)), *_added_since(name, entry)}
+    edited = {path for path, dep in recorded.items() if _user_edited(dep, root, cache)}
+    code -= set(map(Path, edited))
+    deps = [dep for path, dep in recorded.items() if not fingerprint(path) or path in edited]
+    # A network or recipe that was deleted has no fingerprint.
+    deps += [
+        lockfile.item(str(path), digests.md5((root / path).read_bytes()))
+        for path in sorted(code)
+        if (root / path).is_file()
+    ]
+    return params2.convert_values(entry) | {"deps": deps}
+
+
+def _user_edited(dep: dict[str, object], root: Path, cache: Cache) -> bool:
+    """Whether a user's network or inherited recipe differs from that of a recorded fingerprint.
+
+    Such a stage stays outdated. The answer is no if DVC's cache has lost the fingerprint.
+    """
+    path, md5 = Path(str(dep["path"])), str(dep.get("md5"))
+    if not (fingerprints.is_fingerprint(path) and (root / path).is_file() and cache.check(md5)):
+        return False
+    old, new = (json.loads(file.read_bytes()) for file in (cache.path(md5), root / path))
+    # Up to 0.9, a file that the code reads had an entry only while it differed from its first state.
+    changed = _changed_reads(path, new, root)
+    if changed.keys() - old.keys():
+        return True
+    ours = tuple(f"{package}/" for package in PACKAGES)
+    # Up to 0.8, a class also depended on the modules that only its package's `__init__.py` imports.
+    followed = tuple(f"{module.partition('.')[0]}." for module in new if "/" not in module)
+    for file, digest in old.items():
+        if file not in new and file.startswith(followed):
+            continue
+        now = new.get(file, "")
+        read = changed.get(file)
+        # Up to 0.8, a profile's fingerprint had the digest of an inherited recipe, not its text.
+        if not file.startswith(ours) and digest not in (now, digests.of_text(now), read):
+            return True
+    return False
+
+
+def _changed_reads(path: Path, entries: dict[str, str], root: Path) -> dict[str, str]:
+    """The state of each file in a fingerprint that is not as its code was first seen to read it."""
+    if not observed.read(root):
+        return {}
+    with used_files.collecting() as used:
+        fingerprints.of(path, root)
+    names = {observed.name_in(entry) or entry for entry in entries}
+    changed = observed.changed(root, used.users)
+    return {name: state for name, state in changed.items() if name in names}
+
+
+def _added_since(name: str, entry: Entry) -> list[Path]:
+    """The fingerprints that a stage did not depend on in all releases."""
+    stage = StageName(name)
+    if stage.kind in ("degrade", "score"):
+        return [fingerprints.RECIPES / f"{stage.keys[-1]}.json"]
+    if stage.kind == "start":
+        return [fingerprints.STARTS / f"{stage.key}.json"]
+    methods = [
+        value
+        for _, keys, value in lockfile.values(entry)
+        if keys in (["experiments", stage.key], ["baselines", stage.key])
+    ]
+    if stage.kind == "guide":
+        return [fingerprints.NETWORKS / f"{method['method']}.json" for method in methods]
+    return [
+        fingerprints.PROFILES / f"{method['method']}.{method['profile']}.json"
+        for method in methods
+        if stage.kind in ("train", "adopt")
+    ]

@@ -1,0 +1,232 @@
+"""Decides what a migration changes, without changing anything."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from pipelines import params
+from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.dvc.lockfile import GRAPH
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
+from pipelines.tools.migration import (
+    documents,
+    lock1,
+    lock2,
+    params1,
+    params2,
+    recorded,
+    releases,
+    unread_priors,
+)
+from pipelines.tools.migration.params1 import PARAMS
+from pipelines.workspace import templates, yaml_editor
+
+_IGNORES = (Path(".gitignore"), Path(".dvcignore"))
+_GONE = re.compile(r"train_(guided|any_scale)|evaluate(_guided|_any_scale|_baseline)?")
+"""Stages of version 1 that dvc.yaml no longer has."""
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The changes that a migration will make, in JSON-serialisable form.
+
+    Args:
+        files: the text of each file to write, keyed by path.
+        moves: the new path of each clip store to move, keyed by its old path.
+        kept: the version 1 stages whose outputs stay valid, from `lock1.unchanged`.
+        edited: the version 1 trainings that are not kept, because their inputs have changed.
+        changes: one line per change, to show to the user.
+        fingerprints: the MD5 of each fingerprint before the migration, keyed by path.
+    """
+
+    files: dict[str, str]
+    moves: dict[str, str]
+    kept: list[str]
+    edited: list[str]
+    changes: list[str]
+    fingerprints: dict[str, str] = field(default_factory=dict)
+
+
+def make(root: Path) -> Plan | None:
+    """Plan the migration of a workspace; return None if it is up to date.
+
+    Raises:
+        VSRError: params.yaml, a recipe file or dvc.lock is invalid or of a newer version.
+    """
+    releases.check_not_newer(root)
+    text, tree = _read(root / PARAMS)
+    entries = lockfile.read(root)
+    v1_entries = lock1.entries_of(entries)
+    v2_entries = releases.of_version(entries, 2)
+    if "version" in tree and not v1_entries and not v2_entries:
+        params.load(root / PARAMS)
+        return _additions(root, len(lock2.of_released_code(entries)))
+    shipped = templates.files(root)
+    changes = []
+    old_tree = tree
+    if params1.is_version_1(tree):
+        texts = params1.convert(text)
+        changes.append(
+            "params.yaml: `recipes` and `methods` move to recipes/, "
+            "`guided` and `any_scale` to `experiments`, models to `priors`"
+        )
+    else:
+        texts = {PARAMS: text} | {
+            file: _read(root / file)[0] if (root / file).exists() else shipped[file]
+            for file in params.FILES.values()
+        }
+    for file in params.FILES.values():
+        texts[file] = documents.with_shipped(texts[file], shipped[file])
+    if "version" in tree:
+        yaml_editor.check(root, texts)
+        texts, lines = recorded.add_back(
+            texts, recorded.made(v2_entries), v2_entries, override=False
+        )
+        changes += lines
+    else:
+        texts[PARAMS] = params2.convert(texts[PARAMS])
+        changes.append(
+            "params.yaml: gets `version: 3`, and the embedded corpus its fingerprint as `source`"
+        )
+    if v1_entries and not params1.is_version_1(tree):
+        old_tree = recorded.made(v1_entries)
+        texts, lines = recorded.add_back(
+            texts,
+            recorded.of_version_1(v1_entries, recorded.tree_of(texts)),
+            v1_entries,
+            override=True,
+        )
+        changes += lines
+    texts[PARAMS], lines = unread_priors.remove(root, texts)
+    changes += lines
+    moves = lock1.moves(yaml_editor.check(root, texts), root)
+    texts = _other_files(root, shipped) | texts | _own_networks(root)
+    files = {
+        str(file): new
+        for file, new in texts.items()
+        if not (root / file).is_file() or _text(root / file) != new
+    }
+    kept = lock1.unchanged(entries, old_tree)
+    changes += [f"{file}: {'rewritten' if (root / file).exists() else 'new'}" for file in files]
+    changes += [f"{old}: moves to {new}" for old, new in moves.items()]
+    if v2_entries or kept:
+        changes.append(
+            f"dvc.lock: {len(v2_entries) + len(kept)} stages count as made by today's code"
+        )
+    if len(v1_entries) > len(kept):
+        changes.append(
+            f"dvc.lock: {len(v1_entries) - len(kept)} stages of version 1 are left out and will "
+            "run again"
+        )
+    edited = [
+        name
+        for name in map(lock1.renamed, v1_entries)
+        if name.startswith(releases.TRAININGS) and name not in kept
+    ]
+    return Plan(files, moves, kept, edited, changes)
+
+
+def _additions(root: Path, released: int) -> Plan | None:
+    """The plan for a workspace whose params.yaml is current: add the newer stages and recipes.
+
+    `released` is the number of entries of earlier releases in dvc.lock.
+    """
+    shipped = templates.files(root)
+    texts = {
+        file: documents.with_shipped(_text(root / file), shipped[file])
+        for file in params.FILES.values()
+    }
+    new_stages = (
+        yaml.load(shipped[GRAPH], yaml.CSafeLoader)["stages"].keys()
+        - _read(root / GRAPH)[1].get("stages", {}).keys()
+    )
+    # Converted entries have today's commands, which differ from those of an old clone.
+    if new_stages or released or releases.has_old_graph(root):
+        texts |= _other_files(root, shipped)
+    files = {
+        str(file): new
+        for file, new in texts.items()
+        if not (root / file).is_file() or _text(root / file) != new
+    }
+    changes = [f"{file}: gets what is new" for file in files]
+    corrected, lines = unread_priors.remove(root, texts | {PARAMS: _text(root / PARAMS)})
+    if lines:
+        files[str(PARAMS)] = corrected
+        changes += lines
+    changes += [f"dvc.lock: {released} stages count as made by today's code"] * bool(released)
+    return Plan(files, {}, [], [], changes, lock2.on_disk(root)) if changes else None
+
+
+def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
+    """The new texts of dvc.yaml, the ignore files and any missing shipped file, keyed by path.
+
+    Stages and ignore patterns that the user added are preserved.
+    """
+    texts = {file: text for file, text in shipped.items() if not (root / file).exists()}
+    for file in (file for file in _IGNORES if file not in texts):
+        lines = _text(root / file).splitlines()
+        if lacking := [line for line in shipped[file].splitlines() if line not in lines]:
+            texts[file] = "\n".join([*lines, *lacking, ""])
+    if GRAPH not in texts:
+        graph = shipped[GRAPH]
+        old, tree = _read(root / GRAPH)
+        known = yaml.load(graph, yaml.CSafeLoader)["stages"]
+        for name in (
+            name
+            for name in tree.get("stages", ())
+            if name not in known and not _GONE.fullmatch(name)
+        ):
+            graph = yaml_editor.with_entry(
+                graph, ["stages"], yaml_editor.entry_of(old, ["stages", name])
+            )
+        texts[GRAPH] = graph
+    return texts
+
+
+def _own_networks(root: Path) -> dict[Path, str]:
+    """The source of each network that the user added to an old clone's `models/`, by its new path.
+
+    They are copied to `networks/`, because the clone's own code no longer runs.
+    """
+    texts = {}
+    for file in sorted((root / "models").glob("*.py")):
+        new = checkout.NETWORKS / file.name
+        if (
+            not (checkout.CODE / "models" / file.name).exists()
+            and not (root / new).exists()
+            and "@register(" in _text(file)
+        ):
+            texts[new] = _text(file)
+    return texts
+
+
+def _read(path: Path) -> tuple[str, dict[str, Any]]:
+    """Read a YAML file with DVC's parser, and return its text and its parsed content."""
+    from dvc.exceptions import DvcException
+    from dvc.utils.serialize import parse_yaml
+
+    text = _text(path)
+    try:
+        tree = parse_yaml(text, str(path))
+    except DvcException as error:
+        raise VSRError(
+            f"{path} is not valid YAML: correct it, and run `vsr migrate` again."
+        ) from error
+    if not isinstance(tree, dict):
+        raise VSRError(f"{path} is not a mapping: correct it, and run `vsr migrate` again.")
+    return text, tree
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text(encoding="utf-8")
+    except UnicodeDecodeError as error:
+        raise VSRError(
+            f"{path} is not UTF-8: save it as UTF-8, and run `vsr migrate` again."
+        ) from error

@@ -23,7 +23,7 @@ from pipelines import networks, params
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.costs.memory import Memory, estimate
 from pipelines.training.restoration import Restoration
 

@@ -25,12 +25,12 @@ from pipelines.support.console import status
 from pipelines.support.console.notes import Note, show
 from pipelines.support.disk import files
 from pipelines.training import failures, saved_network
-from pipelines.training.loop import Task
 from pipelines.training.monitoring import Points
 from pipelines.training.optimisation import own_schedule, schedules
 from pipelines.training.optimisation.selection import describe
 from pipelines.training.saved_network import Record
 from pipelines.training.state import final_weights, load
+from pipelines.training.task_protocol import Task
 from pipelines.training.validation import long_clip, split_of
 from stages.common import ROOT
 

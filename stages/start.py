@@ -17,10 +17,10 @@ from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from pipelines.training.loop import Task
 from pipelines.training.starts import given_weights
 from pipelines.training.starts.autoencoder import AUTOENCODER, autoencoding_task
 from pipelines.training.starts.flow import flow_task
+from pipelines.training.task_protocol import Task
 from pipelines.weights import pretrained
 from stages.common import begin, data, end, main
 from stages.ray_train import train

@@ -29,7 +29,8 @@ from pipelines.runtime.ray import dvc_remote, gpus, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import Batch, to_device
+from pipelines.training.batches.batch import Batch
+from pipelines.training.batches.prefetch import to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
 from pipelines.training.monitoring import Images, Metrics
@@ -238,7 +239,7 @@ def _check_training(on_gpus: bool) -> Check:
 
 
 class _Trial:
-    """A training task on random noise; see `pipelines.training.loop.Task`.
+    """A training task on random noise; see `task_protocol.Task`.
 
     Unless the training was resumed, rank 0 kills itself before the last checkpoint.
     """

@@ -1,6 +1,7 @@
 """Trains networks in plain PyTorch. The runtime adds Ray, the checkpoints' place and MLflow.
 
-Read `loop.py` first. Its `fit` trains a `Task`, which supplies networks, samples and losses.
+Read `loop.py` first. Its `fit` trains a `Task` (`task_protocol.py`), which supplies networks,
+samples and losses.
 
 - The tasks are `restoration.py` for networks that restore clips, and `meta.py` for meta-learning.
   `experiment.py` and `tasks.py` build them from the params.
@@ -9,7 +10,6 @@ Read `loop.py` first. Its `fit` trains a `Task`, which supplies networks, sample
   `DistributedDataParallel` does that for ours.
 - `state.py` writes checkpoints, and `saved_network.py` the finished network.
 - `failures.py` says whether a finished training has failed, and `not_finite.py` why a loss is NaN.
-- `allocations.py` only keeps a released import path working.
 
 The folders follow the course of a training:
 

@@ -19,7 +19,7 @@ from pipelines import networks
 from pipelines.degradations.draw import hr_frames_needed
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.samplers import Source
 from pipelines.training.objectives.objective import RESTORED, float_outputs
 from pipelines.training.restoration import Restoration

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
-from typing import TYPE_CHECKING
 
 import torch
 from torch import Tensor
 
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.learners import Learner, NotFinite
-
-if TYPE_CHECKING:
-    from pipelines.training.loop import Task
+from pipelines.training.task_protocol import Task
 
 _WILD = 1e3
 """Restored values beyond this show a broken network. Frames are in [0, 1]."""

@@ -24,8 +24,8 @@ from pipelines.restoring.compilation import compile_parts
 from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
+from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.captions import Captions
-from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
@@ -42,7 +42,7 @@ DISCRIMINATOR = "discriminator"
 
 
 class Restoration:
-    """Trains a network to restore clips, see `pipelines.training.loop.Task`.
+    """Trains a network to restore clips, see `task_protocol.Task`.
 
     An adversarial loss adds a discriminator as a second learner. As in BasicSR, each step updates
     the network first, then the discriminator on the frames that the network has just restored.

@@ -26,8 +26,8 @@ from pipelines.params import Training
 from pipelines.restoring.cost import cost
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.batches.crops import generator
 from pipelines.training.batches.samplers import Degraded
+from pipelines.training.batches.windows import generator
 from pipelines.training.preflight import check_discriminator
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.initial import initialise_near_base

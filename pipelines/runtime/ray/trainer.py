@@ -60,10 +60,11 @@ from pipelines.support.machine import numerics
 from pipelines.support.machine.cpu import keep_freed_memory
 from pipelines.training.batches.microbatches import TooLarge
 from pipelines.training.failures import margins
-from pipelines.training.loop import Task, fit
+from pipelines.training.loop import fit
 from pipelines.training.monitoring import Images, Metrics, system
 from pipelines.training.monitoring.reporter import Tracker, TrainingLog
 from pipelines.training.state import Checkpoints, State, is_damaged, newest
+from pipelines.training.task_protocol import Task
 from pipelines.training.validation import split_of
 
 log = logging.getLogger(__name__)

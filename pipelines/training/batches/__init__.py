@@ -3,8 +3,11 @@
 Read `samplers.py` first: a `Source` gives the batch of a step.
 
 - `clip_sets.py` and `shots.py` choose the clips and the runs of frames to draw from.
-- `crops.py` cuts, flips and reverses crops, and `registration.py` finds the shift that a flip must
-  keep. `latents.py` adds the stored latents of diffusion.
+- `windows.py` draws the place and the orientation of a crop, and `registration.py` finds the shift
+  that a flip must keep.
+- `crops.py` cuts the crops from the stores that `pair_checks.py` has checked. `flow_crops.py` does
+  so for flow networks. `latents.py` adds the stored latents of diffusion.
+- `batch.py` stacks samples into a `Batch`.
 - `augmentation.py` applies a user's augmentations, with `warping.py` for priors. `processes.py`
   runs such code beside the training.
 - `microbatches.py` divides a batch among workers and prepares it in advance. `prefetch.py` copies

@@ -21,7 +21,8 @@ from pipelines.own_code import OwnCodeError, Piece, returned
 from pipelines.params.augmentation import Augmentation
 from pipelines.priors import kinds
 from pipelines.training.batches import warping
-from pipelines.training.batches.prefetch import Batch, as_float
+from pipelines.training.batches.batch import Batch
+from pipelines.training.batches.prefetch import as_float
 
 Seed = Sequence[int]
 

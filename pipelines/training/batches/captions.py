@@ -13,7 +13,7 @@ from pipelines.clips.captions import stored
 from pipelines.clips.store import Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import CPU, Batch
+from pipelines.training.batches.batch import CPU, Batch
 
 _NUMBERS = "caption_numbers"
 """A batch holds only tensors, so it has the number of each sample's text under this name."""

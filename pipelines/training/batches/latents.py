@@ -22,10 +22,11 @@ from pipelines.clips.levels import to_planes, to_tensor
 from pipelines.clips.store import Clip, ClipAttributes, Frame, Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
+from pipelines.training.batches.batch import CPU, Batch, as_tensor, stack
 from pipelines.training.batches.clip_sets import Cuts
-from pipelines.training.batches.crops import CPU, Batch, Window, as_tensor, generator, stack
 from pipelines.training.batches.prefetch import send
 from pipelines.training.batches.samplers import Stored
+from pipelines.training.batches.windows import Window, generator
 
 LATENTS = "latents"
 """The name used for stored latents everywhere.

@@ -15,7 +15,7 @@ import torch
 from models.common.threads import use_one_core
 from pipelines.own_code import OwnCodeError
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import CPU, Batch
+from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.prefetch import Uploads
 from pipelines.training.batches.processes import is_debugging
 

@@ -8,8 +8,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-Batch = dict[str, Tensor]
-"""Samples by name, stacked along the first axis."""
+from pipelines.training.batches.batch import Batch
 
 
 def gpu_module(device: torch.device) -> Any:

@@ -29,7 +29,7 @@ from pipelines.support.disk import files
 from pipelines.support.disk.relay import Relay
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.stacks import position_of
-from pipelines.training.batches.prefetch import Batch
+from pipelines.training.batches.batch import Batch
 
 Finish = Callable[..., tuple[Batch, Any]]
 """Is called with a crop and further arguments, and returns the sample and any picklable value."""

@@ -33,24 +33,14 @@ from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
 from pipelines.training.batches.augmentation import Augmentations
+from pipelines.training.batches.batch import CPU, Batch, as_tensor, stack
 from pipelines.training.batches.clip_sets import Cuts
-from pipelines.training.batches.crops import (
-    CPU,
-    Batch,
-    HRCrops,
-    PairCrops,
-    Window,
-    as_tensor,
-    check_prior,
-    common_scale,
-    generator,
-    stack,
-    to_device,
-    to_tensor,
-)
-from pipelines.training.batches.prefetch import send
+from pipelines.training.batches.crops import HRCrops, PairCrops, to_tensor
+from pipelines.training.batches.pair_checks import check_prior, common_scale
+from pipelines.training.batches.prefetch import send, to_device
 from pipelines.training.batches.processes import SampleProcesses
 from pipelines.training.batches.registration import CENTRED
+from pipelines.training.batches.windows import Window, generator
 
 SHARPENED = "sharpened"
 """The name of the sharpened HR frames in a batch."""
@@ -80,7 +70,7 @@ class Source(Protocol):
     views: list[View]
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
-        """Return the samples of a step, see `pipelines.training.loop.Task.batch`.
+        """Return the samples of a step, see `task_protocol.Task.batch`.
 
         Returns:
             `lr` (N, T, 3, h, w) and `hr` (N, time_scale (T - 1) + 1, 3, H, W), float32 RGB in

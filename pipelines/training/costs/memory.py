@@ -28,9 +28,9 @@ from pipelines.degradations.draw import scale_of
 from pipelines.params import Training
 from pipelines.params.optimisation import OwnLoss
 from pipelines.priors import kinds
+from pipelines.restoring.meta_counters import Allocations
 from pipelines.support.patching import replaced
-from pipelines.training.allocations import Allocations
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.latents import LATENTS, TwoStages
 from pipelines.training.batches.samplers import SHARPENED, View
 from pipelines.training.learners import Learner

@@ -21,7 +21,7 @@ from pipelines.restoring.devices import gpu_allowed
 from pipelines.support.console.notes import Note, show
 from pipelines.training.batches import warping
 from pipelines.training.batches.augmentation import OwnAugmentation
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.costs.memory import META, Shapes
 from pipelines.training.objectives.adversarial import OwnDiscriminatorNetwork
 from pipelines.training.objectives.own_loss import OwnLossFunction

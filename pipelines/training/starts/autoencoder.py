@@ -24,8 +24,10 @@ from pipelines.clips.store import Clip, Store
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
-from pipelines.training.batches.crops import CPU, Batch, HRCrops, Window
+from pipelines.training.batches.batch import CPU, Batch
+from pipelines.training.batches.crops import HRCrops
 from pipelines.training.batches.prefetch import send
+from pipelines.training.batches.windows import Window
 from pipelines.training.learners import Learner
 from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives.losses import fft
@@ -51,7 +53,7 @@ class Decoded:
 
 
 class AutoencodingTask:
-    """Trains an autoencoder on HR frames, see `pipelines.training.loop.Task`.
+    """Trains an autoencoder on HR frames, see `task_protocol.Task`.
 
     Args:
         network: the autoencoder.

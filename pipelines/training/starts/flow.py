@@ -21,16 +21,15 @@ from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import Clip, Store
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import (
-    CPU,
+from pipelines.training.batches.batch import CPU, Batch
+from pipelines.training.batches.flow_crops import (
     FLOW_SCALE,
-    Batch,
     FlowCrops,
     flow_clips,
     flow_pair,
     reduce,
-    to_device,
 )
+from pipelines.training.batches.prefetch import to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
 from pipelines.training.monitoring import Images, Metrics
@@ -48,7 +47,7 @@ _VALIDATION_PAIRS = 3
 
 
 class FlowTask:
-    """Trains a flow network on the exact flow of a corpus, see `pipelines.training.loop.Task`.
+    """Trains a flow network on the exact flow of a corpus, see `task_protocol.Task`.
 
     Args:
         network: maps ref and supp, (N, 3, H, W) each, to flow (N, 2, H, W) in pixels.

@@ -19,7 +19,7 @@ from pipelines.clips.levels import to_frame
 from pipelines.priors import kinds
 from pipelines.support.console.notes import Note, show
 from pipelines.support.detail import is_flat
-from pipelines.training.batches.crops import CPU, Batch
+from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.samplers import mirrored
 from pipelines.training.restoration import Restoration
 from pipelines.training.validation import luma_psnr

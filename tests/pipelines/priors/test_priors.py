@@ -23,7 +23,8 @@ from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS
 from pipelines.runtime.tracking import priors
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import Orientation, PairCrops
+from pipelines.training.batches.crops import PairCrops
+from pipelines.training.batches.windows import Orientation
 from stages import common
 from stages.common import prior_store
 

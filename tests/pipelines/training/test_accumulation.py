@@ -22,12 +22,13 @@ from pipelines.params import Schedule
 from pipelines.runtime.ray import trainer
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.microbatches import Feeder, divide, is_out_of_memory
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.flow import FlowTask
 from pipelines.training.state import State, load, save
+from pipelines.training.task_protocol import Task
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import HEIGHT, SPLITS, WIDTH, flow, losses, schedule, store, training
 from tests.support.networks.space_time import BLUR, TINY, degraded, hr_clips, meta
@@ -61,7 +62,7 @@ class Flow(nn.Conv2d):
         return super().forward(ref - supp)
 
 
-def build(kind: str, folder: Path) -> tuple[loop.Task, Schedule]:
+def build(kind: str, folder: Path) -> tuple[Task, Schedule]:
     torch.manual_seed(0)
     hr, common = Store(folder / "hr"), {"iterations": 3, "batch": 8}
     if kind == "meta":

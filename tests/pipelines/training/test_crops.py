@@ -15,7 +15,9 @@ from models.common.warp import flow_warp
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.priors.kinds import KINDS
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import FlowCrops, Orientation, PairCrops
+from pipelines.training.batches.crops import PairCrops
+from pipelines.training.batches.flow_crops import FlowCrops
+from pipelines.training.batches.windows import Orientation
 from tests.support.moving import FRAMES, HEIGHT, MOTION, SPLITS, WIDTH, store
 
 pytestmark = pytest.mark.usefixtures("one_thread")

@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from pipelines.runtime.ray import trainer
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.batches.crops import CPU, Batch
+from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.learners import Learner
 from pipelines.training.optimisation.schedules import cosine
 from pipelines.training.state import State, final_weights, load

@@ -11,7 +11,7 @@ from torch import Tensor, nn
 from models.common.deform import GuidedDeformConv
 from pipelines.clips.store import Store
 from pipelines.training import loop
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.monitoring import Metrics
 from pipelines.training.monitoring.reporter import TrainingLog
 from pipelines.training.starts.flow import HIDDEN_WEIGHT, FlowTask

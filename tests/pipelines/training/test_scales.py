@@ -22,8 +22,8 @@ from pipelines.degradations import recipes
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.batches.crops import Window
 from pipelines.training.batches.samplers import Degraded
+from pipelines.training.batches.windows import Window
 from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives.losses import charbonnier
 from pipelines.training.restoration import Restoration

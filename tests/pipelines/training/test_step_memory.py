@@ -13,7 +13,7 @@ from torch.nn import functional as F
 from benchmarks import step_memory
 from models.common.frozen import Frozen
 from pipelines import networks, params
-from pipelines.training.allocations import Allocations
+from pipelines.restoring.meta_counters import Allocations
 from pipelines.training.costs import memory
 from pipelines.training.costs.memory import RESERVE, Memory, estimate
 from tests.support.front_door import Vsr, error

@@ -23,7 +23,7 @@ from pipelines.clips.store import Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training import loop, validation
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.learners import Learner
 from pipelines.training.monitoring import Images, Metrics

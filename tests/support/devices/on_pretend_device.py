@@ -26,8 +26,9 @@ from pipelines.priors import flows, kinds, masks
 from pipelines.restoring.restore import restore
 from pipelines.restoring.runners import with_offloading
 from pipelines.training import loop
-from pipelines.training.batches.crops import Batch, to_device
+from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.microbatches import Feeder
+from pipelines.training.batches.prefetch import to_device
 from pipelines.training.objectives import losses
 from pipelines.training.optimisation.optimisers import Group
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation

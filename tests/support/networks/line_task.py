@@ -17,7 +17,7 @@ from torch import Tensor, nn
 from pipelines.params import Optimiser, Schedule
 from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.learners import Learner
 from pipelines.training.monitoring import Images, Metrics
 

@@ -17,7 +17,7 @@ from torch.func import functional_call
 
 from pipelines.params import Schedule
 from pipelines.training import loop
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.learners import Group, Learner
 from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.state import State, save

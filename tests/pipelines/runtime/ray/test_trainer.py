@@ -21,7 +21,7 @@ from pipelines.runtime.ray import checkpoint_copies, trainer
 from pipelines.runtime.scheduler.repro import _environment
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.batch import Batch
 from pipelines.training.state import State, final_weights, load
 from tests.support.networks.line_task import SCHEDULE, Line, make
 

@@ -116,7 +116,7 @@ class Answer:
 
     `reference` is the method over which gains are given, usually bicubic. `margin` is how much
     worse than the best a faster method may score and still be recommended, in the metric's unit. If
-    it is None, the best method is always recommended. `second` and `has_too_few_clips` need two
+    it is None, the best method is always recommended. `second` and `too_few_clips` need two
     methods.
     """
 
@@ -140,9 +140,12 @@ class Answer:
         return tuple(contender.method for contender in self.ranked[1:] if contender.near(self.best))
 
     @property
-    def has_too_few_clips(self) -> bool:
-        """Whether the pair has so few clips that no difference counts as significant."""
-        return self.second.behind is not None and self.second.behind.clips < FEWEST
+    def too_few_clips(self) -> str:
+        """What significance takes if the pair has less, such as "3 test videos"; else empty."""
+        behind = self.second.behind
+        if behind is None or behind.videos >= FEWEST:
+            return ""
+        return f"{FEWEST} test {behind.sample}s"
 
     def _faster(self) -> Iterator[tuple[Contender, Difference, float]]:
         """Yield the methods that are faster than the best one, in the order of the ranking.
@@ -222,15 +225,15 @@ class Answer:
         if not self.margin or self.recommended is not self.best:
             return ""
         for contender, loss, _ in self._faster():
-            # One clip gives no interval, so its loss alone decides what is worth asking.
-            if loss.beyond(self.margin) or loss.clips == 1 and abs(loss.mean) > 2 * self.margin:
+            # One video gives no interval, so its loss alone decides what is worth asking.
+            if loss.beyond(self.margin) or loss.videos == 1 and abs(loss.mean) > 2 * self.margin:
                 continue
             if count := clips_to_decide(loss, self.margin):
-                needed = f"About {count} clips instead of {loss.clips}"
-            elif loss.clips == 1:
-                needed = "More clips"
+                needed = f"About {count} {loss.sample}s instead of {loss.videos}"
+            elif loss.videos == 1:
+                needed = f"More {loss.sample}s"
             else:
-                needed = f"Only a test on more than {MOST:,} clips"
+                needed = f"Only a test on more than {MOST:,} {loss.sample}s"
             return (
                 f"{needed} would show whether the faster {contender.label} is within "
                 f"{self.amount(self.margin)} of the best."
@@ -458,8 +461,8 @@ def sentence(found: Sequence[Answer]) -> str:
         text += f", at {facts.duration(best.cell.timing.seconds_per_frame)} per frame"
     if first.level:
         text += f"; its lead over {briefly(first.level)} is not significant"
-        if first.has_too_few_clips:
-            text += f", as that takes at least {FEWEST} test clips"
+        if first.too_few_clips:
+            text += f", as that takes at least {first.too_few_clips}"
     elif first.second.behind:
         text += (
             f"; {first.second.named} is next, "

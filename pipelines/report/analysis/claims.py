@@ -145,9 +145,10 @@ class Finding:
         if self.verdict == NEGLIGIBLE:
             sentences.append(f"The margin is {self.claim.margin:g} {self.metric.unit}".rstrip())
         if self.seeds == 1:
-            sentences.append("With one seed, the interval covers only the clips")
-        if self.effect and self.effect.clips < statistics.FEWEST:
-            sentences.append(f"Significance takes at least {statistics.FEWEST} clips")
+            sentences.append("Significance takes at least 2 seeds on each side")
+        if self.effect and self.effect.videos < statistics.FEWEST:
+            fewest = counted(statistics.FEWEST, self.effect.sample)
+            sentences.append(f"Significance takes at least {fewest}")
         if self.drifts:
             sentences.append(
                 "Some of its networks diverge on long clips, which can hide or fake an effect: "

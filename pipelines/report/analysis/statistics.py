@@ -7,7 +7,7 @@ import statistics
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from scipy.special import stdtrit
@@ -19,7 +19,7 @@ from pipelines.support.excerpt_names import video_and_frame
 
 LEVEL = 0.95
 FEWEST = 3
-"""Minimum number of clips for a difference to be significant."""
+"""Minimum number of independent clips for a difference to be significant."""
 
 MOST = 1000
 """The highest number of test clips that `clips_to_decide` suggests."""
@@ -31,15 +31,22 @@ Verdict = Literal["better", "worse", "not distinguishable"]
 class Difference:
     """The mean difference between two methods over `clips` clips, and whether it is significant.
 
-    `low` and `high` are the ends of its confidence interval at `LEVEL`; a single clip has none.
-    `verdict` judges the first method against the second.
+    The clips come from `videos` videos, which are the independent samples. A clip that is no excerpt
+    is a video of its own. `low` and `high` are the ends of the confidence interval at `LEVEL`; a
+    single video has none. `verdict` judges the first method against the second.
     """
 
     mean: float
     low: float | None
     high: float | None
     clips: int
+    videos: int
     verdict: Verdict
+
+    @property
+    def sample(self) -> str:
+        """What a message calls each of the `videos`: "video" if some clips share one, else "clip"."""
+        return "video" if self.videos < self.clips else "clip"
 
     @property
     def verdict_text(self) -> str:
@@ -47,14 +54,14 @@ class Difference:
         return "not significant" if self.verdict == "not distinguishable" else self.verdict
 
     def within(self, margin: float) -> bool:
-        """Whether the whole interval lies within ±`margin`, on at least `FEWEST` clips."""
-        if self.low is None or self.high is None or self.clips < FEWEST:
+        """Whether the whole interval lies within ±`margin`, on at least `FEWEST` videos."""
+        if self.low is None or self.high is None or self.videos < FEWEST:
             return False
         return -margin <= self.low and self.high <= margin
 
     def beyond(self, margin: float) -> bool:
-        """Whether the whole interval lies outside ±`margin`, on at least `FEWEST` clips."""
-        if self.low is None or self.high is None or self.clips < FEWEST:
+        """Whether the whole interval lies outside ±`margin`, on at least `FEWEST` videos."""
+        if self.low is None or self.high is None or self.videos < FEWEST:
             return False
         return self.high < -margin or margin < self.low
 
@@ -80,14 +87,14 @@ def paired(
     - 1 degrees of freedom (Student, "The Probable Error of a Mean", Biometrika 6, 1908), as in a
     paired t test. It treats the clips as independent draws from the same kind of footage, and
     weighs them equally, whatever their length. Excerpts of one video are not independent, so the
-    draws are their videos, if there are at least `FEWEST`.
+    draws are their videos.
 
     Args:
         one, other: finite values by clip.
         higher_is_better: the direction of the metric.
         resolution: mean differences below this are displayed as zero and are never significant.
     """
-    return paired_over_seeds([one], [other], higher_is_better, resolution)
+    return _paired([one], [other], higher_is_better, resolution, LEVEL)
 
 
 def paired_over_seeds(
@@ -103,14 +110,28 @@ def paired_over_seeds(
     interval over clips, and over the clips for a t interval over seeds. The two half widths are
     added in quadrature, each with its own t quantile. With few seeds, this keeps the confidence
     level where pooled degrees of freedom fall short of it. The variation that is specific to a seed
-    on a clip is in both terms, so the interval errs on the wide side. With one seed, the result is
-    that of `paired`.
+    on a clip is in both terms, so the interval errs on the wide side. One seed says nothing about the
+    variation between seeds, so its difference has no interval and is never significant.
 
     Args:
         one, other: for each seed, finite values by clip. The seeds are paired in order.
         higher_is_better, resolution: see `paired`.
         level: the confidence level of the interval.
     """
+    difference = _paired(one, other, higher_is_better, resolution, level)
+    if len(one) == 1:
+        return replace(difference, low=None, high=None, verdict="not distinguishable")
+    return difference
+
+
+def _paired(
+    one: Sequence[Mapping[str, float]],
+    other: Sequence[Mapping[str, float]],
+    higher_is_better: bool,
+    resolution: float,
+    level: float,
+) -> Difference:
+    """The difference with an interval over videos, and over seeds if there are several."""
     clips = sorted(set(one[0]).intersection(*one, *other))
     by_seed = []
     for scores, reference_scores in zip(one, other, strict=True):
@@ -118,19 +139,21 @@ def paired_over_seeds(
     of_clips = [statistics.fmean(seeds) for seeds in zip(*by_seed, strict=True)]
     of_seeds = [statistics.fmean(differences) for differences in by_seed]
     mean = statistics.fmean(of_clips)
-    if len(clips) == 1:
-        return Difference(mean, None, None, 1, "not distinguishable")
+    of_videos = _by_video(clips, of_clips)
+    videos = len(of_videos)
+    if videos == 1:
+        return Difference(mean, None, None, len(clips), videos, "not distinguishable")
     half = math.hypot(
         *(
             statistics.stdev(values) * _half_width(len(values), level)
-            for values in (_by_video(clips, of_clips), of_seeds)
+            for values in (of_videos, of_seeds)
             if len(values) > 1
         )
     )
     verdict: Verdict = "better" if (mean > 0) == higher_is_better else "worse"
-    if len(clips) < FEWEST or abs(mean) <= half or abs(mean) < resolution:
+    if videos < FEWEST or abs(mean) <= half or abs(mean) < resolution:
         verdict = "not distinguishable"
-    return Difference(mean, mean - half, mean + half, len(clips), verdict)
+    return Difference(mean, mean - half, mean + half, len(clips), videos, verdict)
 
 
 def _by_video(clips: Sequence[str], values: Sequence[float]) -> Sequence[float]:
@@ -138,13 +161,13 @@ def _by_video(clips: Sequence[str], values: Sequence[float]) -> Sequence[float]:
 
     Each is the sum of a video's deviations from the mean, over the mean number of excerpts per
     video. That gives the cluster-robust standard error, with the usual factor G / (G - 1) for G
-    videos. The `values` stay as they are if no clips share a video, or there are too few videos.
+    videos. The `values` stay as they are if no clips share a video.
     """
     mean = statistics.fmean(values)
     deviations: defaultdict[str, float] = defaultdict(float)
     for clip, value in zip(clips, values, strict=True):
         deviations[video_and_frame(str(clip))[0]] += value - mean
-    if not FEWEST <= len(deviations) < len(clips):
+    if len(deviations) == len(clips):
         return values
     return [total * len(deviations) / len(clips) for total in deviations.values()]
 
@@ -155,18 +178,18 @@ def _half_width(count: int, level: float = LEVEL) -> float:
 
 
 def clips_to_decide(difference: Difference, margin: float) -> int | None:
-    """Estimate how many clips would show whether a difference is within ±`margin`.
+    """Estimate how many independent clips would show whether a difference is within ±`margin`.
 
     That is the number at which its confidence interval lies wholly inside or wholly outside the
     margin. The estimate assumes that the mean and the deviation over clips stay as they are.
     `difference` must come from `paired`.
 
-    The result is None if the difference is over a single clip, or if more than `MOST` clips are
+    The result is None if the difference is over a single video, or if more than `MOST` clips are
     needed.
     """
     if difference.high is None:
         return None
-    deviation = (difference.high - difference.mean) / _half_width(difference.clips)
+    deviation = (difference.high - difference.mean) / _half_width(difference.videos)
     gap = abs(margin - abs(difference.mean))
     # The interval narrows as clips are added, so a bisection finds the first count that suffices.
     count = bisect_left(

@@ -9,7 +9,6 @@ from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import answer, gains, titles
 from pipelines.report.analysis.answer import Answer, Contender
-from pipelines.report.analysis.statistics import FEWEST
 from pipelines.report.analysis.tables import Heading
 from pipelines.support.console.notes import briefly, counted
 
@@ -70,12 +69,10 @@ class Column:
             )
         if self.is_reference(chosen):
             return f"Use {name}: no other method scored better."
-        if ranking.has_too_few_clips:
-            return (
-                f"{name} leads and {merit}, but a firm answer takes at least {FEWEST} test clips."
-            )
+        if needed := ranking.too_few_clips:
+            return f"{name} leads and {merit}, but a firm answer takes at least {needed}."
         if gain and gain.verdict != "better":
-            clips = counted(gain.clips, "test clip")
+            clips = counted(gain.videos, f"test {gain.sample}")
             return f"{name} leads and {merit}, but that gain is not significant on {clips}."
         if ranking.level:
             rivals = briefly(ranking.level)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import io
 import logging
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,7 +16,6 @@ from pipelines.clips.excerpts import store_record
 from pipelines.clips.excerpts.record import REASONS
 from pipelines.clips.store import MANIFEST, Clip, Store
 from pipelines.params import Footage, Params
-from pipelines.report.analysis.statistics import FEWEST
 from pipelines.report.render import fonts
 from pipelines.report.render.pictures import few
 from pipelines.support.console.notes import counted
@@ -103,14 +101,6 @@ def _of_store(name: str, store: Store, chosen: store_record.Summary) -> ContactS
         facts.append(f"Frames that were left out: {', '.join(reasons)}.")
     warnings = [f"{file} gave no excerpt: {why}." for file, why in chosen.unused.items()]
     warnings += [f"{risk[0].upper()}{risk[1:]}." for risk in chosen.risks]
-    tested = Counter(
-        clip.attributes.source for clip in store.clips.values() if clip.attributes.split == "test"
-    )
-    if 0 < len(tested) < FEWEST <= tested.total():
-        warnings.append(
-            f"With fewer than {FEWEST} test videos, the intervals count excerpts instead of videos. "
-            "They hold for these videos, not for others."
-        )
     dropped = [
         Tile(base64.b64decode(each.jpeg), REASONS[each.reason], each.file, each.seconds)
         for each in chosen.examples

@@ -17,7 +17,7 @@ from pipelines.evaluation.results import Cell
 from pipelines.params import Step
 from pipelines.report.analysis import answer, facts, recipes, tables
 from pipelines.report.analysis.answer import Answer, Contender
-from pipelines.report.analysis.statistics import FEWEST, LEVEL
+from pipelines.report.analysis.statistics import LEVEL
 from pipelines.report.analysis.terminal_table import glossary, terminal_table
 
 BEST, MAYBE_EQUAL, WORSE, RECOMMENDED = "best", "maybe equal", "worse", "recommended"
@@ -161,8 +161,8 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
         WORSE: "the runner-up, whose gap to the best method is significant",
         RECOMMENDED: f"faster than the best, and at most {margin} worse",
     }
-    if any(ranking.has_too_few_clips for ranking in found):
-        meanings[MAYBE_EQUAL] += f",\nas is every gap on fewer than {FEWEST} test clips"
+    if needed := max(ranking.too_few_clips for ranking in found):
+        meanings[MAYBE_EQUAL] += f",\nas is every gap on fewer than {needed}"
     legend = {place: meaning for place, meaning in meanings.items() if place in places}
     exceptions = tables.named(
         (ranking.pair.degradation, [f"over {ranking.reference}"])

@@ -208,11 +208,13 @@ def test_a_claim_names_its_missing_scores(tmp_path):
     assert "no psnr of single clips (too small)" in judged(tmp_path, tree()).why
 
 
-def test_one_seed_is_named_as_a_caveat(tmp_path):
-    score(tmp_path, GAINS)
-    finding = judged(tmp_path, tree(**{"with": "wide_1", "without": "narrow_1"}))
-    assert finding.effect == paired(*by_clip([CLIPS + GAINS[0], CLIPS]))
-    assert "covers only the clips" in finding.conditions
+@pytest.mark.parametrize(("gains", "margin"), [(GAINS, None), (-GAINS, None), (GAINS, 5)])
+def test_one_seed_decides_nothing(tmp_path, gains, margin):
+    score(tmp_path, gains)
+    finding = judged(tmp_path, tree(**{"with": "wide_1", "without": "narrow_1"}, margin=margin))
+    assert finding.verdict + finding.mark == "not significant"
+    assert finding.effect.mean == pytest.approx(gains[0].mean()) and finding.effect.low is None
+    assert "at least 2 seeds" in finding.conditions
 
 
 def test_a_verdict_warns_of_networks_that_diverge_within_a_pass(tmp_path):

@@ -82,16 +82,35 @@ def test_differences_turn_and_shift_with_the_sides(
 @given(VALUES)
 def test_a_method_is_not_distinguishable_from_itself(values: list[tuple[float, float]]) -> None:
     same = _clips([value for value, _ in values])
-    assert paired(same, same) == Difference(0, 0, 0, len(values), "not distinguishable")
+    assert paired(same, same) == Difference(
+        0, 0, 0, len(values), len(values), "not distinguishable"
+    )
 
 
 def test_only_clips_of_both_count() -> None:
     found = paired({"a": 2, "b": 5, "c": 9}, {"b": 4, "a": 1, "d": 7})
-    assert found == Difference(1, 1, 1, 2, "not distinguishable")
+    assert found == Difference(1, 1, 1, 2, 2, "not distinguishable")
 
 
 def test_a_single_clip_tells_nothing() -> None:
-    assert paired({"a": 30}, {"a": 20}) == Difference(10, None, None, 1, "not distinguishable")
+    assert paired({"a": 30}, {"a": 20}) == Difference(10, None, None, 1, 1, "not distinguishable")
+
+
+@pytest.mark.parametrize("videos", [1, 2, 3])
+def test_excerpts_count_as_their_videos(videos: int) -> None:
+    means = [0.50, 0.52, 0.54][:videos]
+    gains = {}
+    for video, mean in enumerate(means):
+        for frame, offset in enumerate([-0.01, 0, 0, 0.01]):
+            gains[f"film_{video}@{frame:06d}"] = mean + offset
+    found = paired(gains, dict.fromkeys(gains, 0.0))
+    assert (found.clips, found.videos, found.sample) == (4 * videos, videos, "video")
+    assert (found.verdict == "better") == found.within(1) == found.beyond(0.1) == (videos == 3)
+    if videos == 1:
+        assert found.low is None
+    else:
+        interval = scipy.stats.ttest_1samp(means, 0).confidence_interval()
+        assert (found.low, found.high) == pytest.approx(tuple(interval))
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,8 @@ import numpy as np
 
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
-from pipelines.params import X264, Bicubic
+from pipelines.degradations.steps.bicubic import Bicubic
+from pipelines.degradations.steps.x264 import X264
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.ray.cluster import connect
 

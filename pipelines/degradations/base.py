@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 from typing import TYPE_CHECKING, ClassVar
 
 from pipelines.degradations.entries import ClipState, Entry, Scale
@@ -80,28 +79,19 @@ class BaseStep(Step):
         return None
 
 
-REGISTERED: dict[str, type[BaseStep]] = {}
-"""Steps that a program added with `registry.register`, by `op`."""
-
-
 def step_class(op: str) -> type[BaseStep]:
     """The class of the step with this `op`.
 
     Raises:
         VSRError: there is no such step, as in a manifest that a later release wrote.
     """
-    classes = step_classes() | REGISTERED
+    classes = step_classes()
     if op not in classes:
         raise unknown("degradation step", op, classes)
     return classes[op]
 
 
 def implementation(step: Step) -> BaseStep:
-    """A step of a recipe as an instance of the class that implements its `op`."""
-    cls = step_class(step.op)
-    return step if isinstance(step, cls) else cls.model_construct(**dict(step))
-
-
-def released_draw(method: Callable[..., list[Entry]]) -> Callable[..., list[Entry]]:
-    """Wrap a step's `draw` as the function of release 0.3, whose first parameter is `step`."""
-    return lambda step, generator, state: method(step, generator, state)
+    """Narrow the type of a recipe's step that is no `Choice`. The schema knows it only as `Step`."""
+    assert isinstance(step, BaseStep)
+    return step

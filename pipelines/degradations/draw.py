@@ -22,13 +22,9 @@ from pipelines.degradations.entries import (
     Scale,
     Size,
     choose,
-    entry_of_frame,
     lr_size,
 )
 from pipelines.support.errors import VSRError
-
-CODECS = ("x264", "mpeg4")
-"""The codec steps of release 0.3. `BaseStep.whole_clip` replaces this list."""
 
 
 class Time(TypedDict):
@@ -171,10 +167,6 @@ def draw(
         "time": {"first": state.first, "factor": state.factor},
         "steps": entries,
     }
-
-
-at = entry_of_frame
-"""The name of `entry_of_frame` in the first release."""
 
 
 def _draw_steps(

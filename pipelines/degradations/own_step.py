@@ -11,36 +11,34 @@ from collections.abc import Iterator
 from functools import lru_cache
 from pathlib import Path
 
-import numpy as np
 import torch
 from torch import Tensor
 
 from pipelines import params
-from pipelines.degradations.entries import ClipState, Entry, entry_of_frame, reduced_size
-from pipelines.degradations.steps.own import OwnStep
+from pipelines.degradations.entries import Entry, entry_of_frame, reduced_size
 from pipelines.own_code import Piece
 from pipelines.own_code.pool import PiecePool
+from pipelines.params.own_code import OwnCode
 
 _PLAUSIBLE = 8
 """The largest magnitude in a result. Noise may overshoot [0, 1], but 8-bit levels are a mistake."""
 
-_TRIAL_FRAMES = 7
-_TRIAL_SIZE = (48, 64)
-"""The (height, width) to which `try_step` has a step downscale its frames."""
 
-
-def degrade_frames(entry: Entry, frames: Iterator[Tensor]) -> Iterator[Tensor]:
+def degrade_frames(
+    schema: type[OwnCode], entry: Entry, frames: Iterator[Tensor]
+) -> Iterator[Tensor]:
     """Yield the frames of a clip after a drawn step.
 
     Args:
+        schema: the class of the step, whose fields tell its settings from the drawn values.
         entry: the result of `OwnStep.draw`, or its copy in a manifest.
         frames: all frames of the clip, each (3, H, W) in 8-bit levels.
 
     Raises:
         VSRError: the code fails, or returns another shape, type or range.
     """
-    settings = {key: value for key, value in entry.items() if key in OwnStep.model_fields}
-    pool, is_class = _load(json.dumps(settings, sort_keys=True), params.find())
+    settings = {key: value for key, value in entry.items() if key in schema.model_fields}
+    pool, is_class = _load(schema, json.dumps(settings, sort_keys=True), params.find())
     with pool.borrow() as piece:
         step = _Call(piece, is_class, entry)
         if entry["takes"] == "clip":
@@ -51,12 +49,12 @@ def degrade_frames(entry: Entry, frames: Iterator[Tensor]) -> Iterator[Tensor]:
 
 
 @lru_cache(maxsize=32)
-def _load(settings: str, workspace: Path) -> tuple[PiecePool, bool]:
+def _load(schema: type[OwnCode], settings: str, workspace: Path) -> tuple[PiecePool, bool]:
     """Import a step's code once for all clips, and tell whether it is a class.
 
     `workspace` is only a key of the cache: the same settings mean other code in another workspace.
     """
-    pool = PiecePool(OwnStep.model_validate_json(settings), "the degradation step")
+    pool = PiecePool(schema.model_validate_json(settings), "the degradation step")
     with pool.borrow() as piece:
         return pool, isinstance(piece.definition(), type)
 
@@ -100,13 +98,3 @@ class _Call:
                 f"values from {low:.4g} to {high:.4g} instead of RGB in [0, 1]"
             )
         return degraded
-
-
-def try_step(step: OwnStep, owner: object) -> None:
-    """Degrade a short random clip by a step, for the stage `check`. Raises like `degrade_frames`."""
-    height, width = (round(side * step.scale) for side in _TRIAL_SIZE)
-    generator = np.random.default_rng(0)
-    state = ClipState([(height, width)] * _TRIAL_FRAMES, fps=25, hr=(height, width))
-    (entry,) = step.draw(generator, state)
-    clip = generator.integers(0, 256, (_TRIAL_FRAMES, 3, height, width), np.uint8)
-    list(degrade_frames(entry, iter(torch.from_numpy(clip))))

@@ -212,10 +212,6 @@ def intermediate_frames(
     return previews
 
 
-# Their names in the first release.
-kept, stages, Drawn = hr_indices, intermediate_frames, DrawnRecipe
-
-
 def _pixels(frame: np.ndarray) -> Tensor:
     """A view of (H, W, C) uint8 as (C, H, W)."""
     with warnings.catch_warnings():

@@ -16,7 +16,8 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from pathlib import Path
+from typing import Any, Literal, NamedTuple, Protocol
 
 import torch
 from torch import Tensor
@@ -24,10 +25,8 @@ from torch import Tensor
 from pipelines.own_code import forked, fresh, results
 from pipelines.own_code.inventory import Inventory
 from pipelines.own_code.loading import OwnCodeError
+from pipelines.params.own_code import OwnCode
 from pipelines.support.console.notes import Note, briefly, show
-
-if TYPE_CHECKING:
-    from pipelines.own_code.piece import Piece
 
 log = logging.getLogger(__name__)
 
@@ -53,6 +52,22 @@ _SEEDS_OF_AUGMENTATIONS = 8
 _said: set[str] = set()
 _compared: set[str] = set()
 """The warnings that were shown, and the pieces that have agreed with a fresh process."""
+
+
+class Testable(Protocol):
+    """The members of a `piece.Piece` that the test uses. They are described there."""
+
+    entry: OwnCode
+    root: Path
+    device: str
+    gradients: bool
+    training: bool
+    isolation: Isolation | None
+
+    def load(self) -> Callable[..., Any]: ...
+    def reset(self, seed: int, options: Mapping[str, Any]) -> None: ...
+    def reseed(self, seed: int) -> None: ...
+    def __call__(self, *arguments: Any, **keywords: Any) -> Any: ...
 
 
 class Call(NamedTuple):
@@ -149,7 +164,7 @@ def warn_once(message: str) -> None:
         show([Note(message, "warning")])
 
 
-def choose_isolation(piece: Piece, call: Call, options: Mapping[str, Any]) -> Isolation:
+def choose_isolation(piece: Testable, call: Call, options: Mapping[str, Any]) -> Isolation:
     """Test a loaded piece that has not been called yet, and return the isolation that it needs.
 
     Args:
@@ -186,7 +201,7 @@ class _Refused(Exception):
 class _Trial:
     """Runs a piece on clips in the shapes of a call, or with `is_real` on variants of its values."""
 
-    piece: Piece
+    piece: Testable
     call: Call
     options: Mapping[str, Any]
     is_real: bool = False
@@ -262,7 +277,7 @@ def _choose(trial: _Trial, in_forks: bool) -> Isolation:
 
 
 def _report_isolation(
-    piece: Piece, isolation: Isolation, histories: list[History], kept: str
+    piece: Testable, isolation: Isolation, histories: list[History], kept: str
 ) -> None:
     """Say that a piece is isolated, or refuse it if its results still differ."""
     remedy = "create that in the `__init__` of a class, and keep it on `self`"
@@ -282,7 +297,7 @@ def _report_isolation(
     warn_once(f"{piece} keeps {kept} from one clip or sample to the next; {measure}: {remedy}")
 
 
-def _key(piece: Piece) -> str:
+def _key(piece: Testable) -> str:
     return f"{piece.root} {piece} {piece.entry.model_dump_json()}"
 
 
@@ -294,7 +309,9 @@ def _begin_in_fresh_process(
     return fresh.submit(partial(trial.history, clips, isolation))
 
 
-def _compare_with_fresh_process(piece: Piece, here: list[History], there: History | None) -> None:
+def _compare_with_fresh_process(
+    piece: Testable, here: list[History], there: History | None
+) -> None:
     if there is None:
         warn_once(f"{piece} fails in a fresh process, so its results could not be compared there")
     elif not agree([*here, there], piece.device):

@@ -44,26 +44,7 @@ from pipelines.params.corpora import (
     Unpaired,
     Vimeo90k,
 )
-from pipelines.params.degradations import (
-    X264,
-    Anisotropic,
-    Bicubic,
-    Blur,
-    Choice,
-    Drawn,
-    Fit,
-    Gaussian,
-    GaussianNoise,
-    Jpeg,
-    Mpeg4,
-    PoissonNoise,
-    Range,
-    Recipe,
-    Resize,
-    Sharpen,
-    Step,
-    Temporal,
-)
+from pipelines.params.degradations import Choice, Range, Recipe, Step
 from pipelines.params.externals import EXTERNAL, External
 from pipelines.params.methods import (
     Adaptation,

@@ -213,17 +213,3 @@ def _any_step() -> TypeAdapter[Step]:
     """A validator that accepts every kind of step, and chooses the class by the key `op`."""
     union: Any = Annotated[Union[*step_classes().values(), Choice], Field(discriminator="op")]
     return TypeAdapter(union)
-
-
-_RELEASED = (
-    "anisotropic bicubic blur fit gaussian gaussian_noise jpeg mpeg4 poisson_noise resize sharpen "
-    "temporal x264"
-)
-
-
-def __getattr__(name: str) -> Any:
-    """Import on demand the step classes that this module had up to release 0.3, such as `Blur`."""
-    for op in _RELEASED.split():
-        if name == op.title().replace("_", ""):
-            return getattr(importlib.import_module(f"{STEPS}.{op}", __package__), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -20,7 +20,6 @@ import models
 from models.common import registry
 from pipelines import networks, params
 from pipelines.clips.store import Store
-from pipelines.degradations import draw, recipes
 from pipelines.evaluation import results
 from pipelines.priors import kinds
 from pipelines.restoring.speed import Speed, accelerate
@@ -29,7 +28,6 @@ from pipelines.runtime.tracking import tracked
 from pipelines.support.errors import VSRError
 from pipelines.training import loop, saved_network, state
 from pipelines.training.tasks import restoration_task
-from stages.score import runs_network
 from tests.released import write
 from tests.support.front_door import Vsr, error, pngs
 
@@ -103,29 +101,6 @@ def test_environment_variables_stay_in_the_code() -> None:
             if isinstance(node, ast.Constant | ast.keyword):
                 released.discard(node.value if isinstance(node, ast.Constant) else node.arg)
     assert released <= {"RAY_AUTH_MODE", "RAY_AUTH_TOKEN_PATH", "RAY_TMPDIR"}  # Ray reads these
-
-
-def test_runs_network_stays_in_the_stage_score() -> None:
-    assert runs_network(["psnr", "lpips_alex"]) and not runs_network(["psnr", "niqe"])
-
-
-def test_the_first_names_of_degradations_mean_what_they_meant() -> None:
-    recipe = [
-        params.Temporal(op="temporal", factor=2, window=3),
-        params.Bicubic(op="bicubic", scale=2),
-    ]
-    drawn = draw.draw(recipe, draw.rng("a", "b"), 7, (8, 8), 25)
-    assert list(recipes.kept(drawn)) == [1, 3, 5]
-    steps = recipes.stages(drawn, [np.zeros((8, 8, 3), np.uint8)] * 7, 2)
-    assert [(entry["op"], frame.shape) for entry, frame in steps] == [
-        ("temporal", (8, 8, 3)),
-        ("bicubic", (4, 4, 3)),
-    ]
-    assert draw.at({"op": "jpeg", "frames": {"quality": [30, 40]}}, 1) == {
-        "op": "jpeg",
-        "quality": 40,
-        "frame": 1,
-    }
 
 
 @pytest.mark.slow

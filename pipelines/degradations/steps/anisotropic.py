@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveInt
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, Scale, lr_size, make_entry, per_frame
 from pipelines.params.degradations import Drawn, Positive
 
@@ -65,7 +65,3 @@ class Anisotropic(BaseStep):
 
     def scale_after(self, before: Scale) -> Scale:
         return before[0] * self.scale, before[1] * self.scale
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Anisotropic.draw), Anisotropic.apply, dict

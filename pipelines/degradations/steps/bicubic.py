@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import model_validator
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, Scale, make_entry, reduced_size
 from pipelines.params.degradations import Range, middle
 from pipelines.params.degradations import Scale as Factor
@@ -67,12 +67,3 @@ class Bicubic(BaseStep):
                 "one scale."
             )
         return self.scale if isinstance(self.scale, tuple) else (self.scale, self.scale)
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Bicubic.draw), Bicubic.apply, dict
-
-
-def scale(step: Bicubic, before: Scale) -> Scale:
-    """`Bicubic.scale_after`, as release 0.3 named it."""
-    return step.scale_after(before)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, model_validator
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import (
     ClipState,
     Entry,
@@ -117,7 +117,3 @@ def _betas(beta: Drawn, generator: Generator, count: int) -> list[float]:
         return per_frame(beta, generator, count)
     first, last = (beta.low, 1.0) if generator.random() < 0.5 else (1.0, beta.high)
     return random_walk(float(generator.uniform(first, last)), beta, generator, count)
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Blur.draw), Blur.apply, dict

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, ClassVar, Self, cast
 
 from pydantic import model_validator
 
-from pipelines.degradations.base import BaseStep, released_draw, step_class
+from pipelines.degradations.base import BaseStep, step_class
 from pipelines.degradations.entries import ClipState, Entry, per_clip
 from pipelines.degradations.steps import resize
 from pipelines.params.degradations import Drawn, Range, high, low, middle
@@ -172,7 +172,3 @@ def compress(
         copy_to=copy_to,
     ) as (decoded, info):
         yield (frame[:height, :width] for frame in decoded) if bottom or right else decoded, info
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Codec.draw), Codec.apply_to_stream, dict

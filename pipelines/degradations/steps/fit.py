@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, Scale, choose, reduced_size
 from pipelines.degradations.steps import resize
 from pipelines.params.degradations import Mode
@@ -29,7 +29,3 @@ class Fit(BaseStep):
 
     def scale_after(self, before: Scale) -> Scale:
         return self.scale, self.scale
-
-
-# The names of release 0.3.
-draw = released_draw(Fit.draw)

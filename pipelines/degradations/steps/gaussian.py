@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveFloat, PositiveInt
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, Scale, lr_size
 
 if TYPE_CHECKING:
@@ -40,7 +40,3 @@ class Gaussian(BaseStep):
 
     def scale_after(self, before: Scale) -> Scale:
         return before[0] * self.scale, before[1] * self.scale
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Gaussian.draw), Gaussian.apply, dict

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
 from pipelines.params.degradations import NotNegative, Share
 
@@ -36,7 +36,3 @@ class GaussianNoise(BaseStep):
 
         sigmas, frames = [value["sigma"] for value in values], [value["frame"] for value in values]
         return noise.gaussian(clip, sigmas, values[0]["grey"], values[0]["seed"], frames)
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(GaussianNoise.draw), GaussianNoise.apply, dict

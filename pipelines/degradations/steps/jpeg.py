@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import model_validator
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
 from pipelines.params.degradations import Drawn, high, low, middle
 
@@ -124,7 +124,3 @@ def _compress(frame: np.ndarray, quality: int) -> np.ndarray:
     file = io.BytesIO()
     Image.fromarray(frame).save(file, "JPEG", qtables=tables, subsampling="4:2:0")
     return np.asarray(Image.open(file))
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Jpeg.draw), Jpeg.apply, dict

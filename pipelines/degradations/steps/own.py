@@ -28,6 +28,10 @@ if TYPE_CHECKING:
 
     from pipelines.degradations.streams import Stream
 
+_TRIAL_FRAMES = 7
+_TRIAL_SIZE = (48, 64)
+"""The (height, width) to which `try_step` has a step downscale its frames."""
+
 
 class OptionRange(Range):
     """A range for an option. With `integer`, each integer from `low` to `high` is equally likely."""
@@ -60,7 +64,7 @@ class OwnStep(BaseStep, OwnCode):
     scale: Factor = 1
     """The factor by which the code downscales frames."""
 
-    trial = "pipelines.degradations.own_step:try_step"
+    trial = "pipelines.degradations.steps.own:try_step"
     whole_clip = True  # its state and its random draws continue from frame to frame
     adds_noise = True  # it may, so the severity has to estimate the noise
 
@@ -105,10 +109,25 @@ class OwnStep(BaseStep, OwnCode):
     def apply_to_stream(cls, entry: Entry, stream: Stream) -> Stream:
         from pipelines.degradations import own_step
 
-        return stream.with_frames(own_step.degrade_frames(entry, stream.frames()))
+        return stream.with_frames(own_step.degrade_frames(cls, entry, stream.frames()))
 
     def scale_after(self, before: Scale) -> Scale:
         return before[0] * self.scale, before[1] * self.scale
+
+
+def try_step(step: OwnStep, owner: object) -> None:
+    """Degrade a short random clip by a step, for the stage `check`. Raises `VSRError` on a fault."""
+    import numpy as np
+    import torch
+
+    from pipelines.degradations.own_step import degrade_frames
+
+    height, width = (round(side * step.scale) for side in _TRIAL_SIZE)
+    generator = np.random.default_rng(0)
+    state = ClipState([(height, width)] * _TRIAL_FRAMES, fps=25, hr=(height, width))
+    (entry,) = step.draw(generator, state)
+    clip = generator.integers(0, 256, (_TRIAL_FRAMES, 3, height, width), np.uint8)
+    list(degrade_frames(OwnStep, entry, iter(torch.from_numpy(clip))))
 
 
 def _parse_range(name: str, value: dict[str, Any]) -> OptionRange:

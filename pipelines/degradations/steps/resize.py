@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, PositiveFloat, model_validator
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, Size, choose, make_entry, random_walk
 from pipelines.params.degradations import Mode, Range, Shares
 from pipelines.support.errors import unknown
@@ -118,7 +118,3 @@ def interpolate(clip: Tensor, height: int, width: int, mode: str) -> Tensor:
     # One contiguous frame at a time: batch size and memory layout decide how PyTorch splits the
     # work, and so the last bits.
     return torch.stack([resized(frame.double().contiguous()).to(clip.dtype) for frame in clip])
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Resize.draw), Resize.apply, dict

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, PositiveFloat
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry
 from pipelines.params.degradations import Odd
 
@@ -116,7 +116,3 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
         np.add.at(band, (np.arange(stop - start)[:, None], pixels - first), kernel)
         bands.append((slice(first, last), torch.from_numpy(band).to(device)))
     return bands
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Sharpen.draw), Sharpen.apply, dict

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveInt
 
-from pipelines.degradations.base import BaseStep, released_draw
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry
 from pipelines.params.degradations import Odd
 from pipelines.support.errors import VSRError
@@ -78,7 +78,3 @@ def _subsample(frames: Iterator[Tensor], factor: int, length: int) -> Iterator[T
                 ).mean(0)
             skip = max(0, factor - length)
             del window[:factor]
-
-
-# The names of release 0.3.
-draw, apply, Values = released_draw(Temporal.draw), Temporal.apply_to_stream, dict

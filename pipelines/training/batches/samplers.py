@@ -25,8 +25,9 @@ from pipelines.degradations.draw import (
     scale_of,
     time_scale_of,
 )
+from pipelines.degradations.steps.bicubic import Bicubic
 from pipelines.degradations.steps.sharpen import unsharp
-from pipelines.params import Bicubic, Range, Recipe, Training
+from pipelines.params import Range, Recipe, Training
 from pipelines.params.own_code import entries_in
 from pipelines.priors.kinds import KINDS, mirror_in_time
 from pipelines.support.console.notes import Note

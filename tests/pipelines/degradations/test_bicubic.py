@@ -15,6 +15,9 @@ from pipelines.clips.video.images import read_picture
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import crop_size, scale_of
 from pipelines.degradations.resize import lr_size
+from pipelines.degradations.steps.bicubic import Bicubic
+from pipelines.degradations.steps.gaussian import Gaussian
+from pipelines.degradations.steps.x264 import X264
 from pipelines.support.errors import VSRError
 
 Scale = float | tuple[float, float]
@@ -22,7 +25,7 @@ Scale = float | tuple[float, float]
 
 def bicubic(frame: np.ndarray, scale: Scale) -> np.ndarray:
     """Degrade one 8-bit frame by a recipe with only a bicubic step."""
-    recipe = [params.Bicubic(op="bicubic", scale=scale)]
+    recipe = [Bicubic(op="bicubic", scale=scale)]
     size = frame.shape[0], frame.shape[1]
     stream, drawn = recipes.degrade(
         recipe, [frame], degradation="bi", clip="one", count=1, size=size, fps=25
@@ -131,14 +134,14 @@ def test_every_scale_on_a_real_size(scale: Scale) -> None:
 
 
 def test_scale_and_size() -> None:
-    bi = params.Bicubic(op="bicubic", scale=4)
+    bi = Bicubic(op="bicubic", scale=4)
     assert scale_of([bi]) == (4, 4) and scale_of(
-        [bi, params.X264(op="x264", crf=25, preset="medium")]
+        [bi, X264(op="x264", crf=25, preset="medium")]
     ) == (4, 4)
     assert scale_of(
         [
-            params.Bicubic(op="bicubic", scale=(2, 3.5)),
-            params.Gaussian(op="gaussian", sigma=1.6, scale=4, convention="duf"),
+            Bicubic(op="bicubic", scale=(2, 3.5)),
+            Gaussian(op="gaussian", sigma=1.6, scale=4, convention="duf"),
         ]
     ) == (8, 14)
     assert lr_size((719, 1283), (4, 4)) == (179, 320) and crop_size((719, 1283), (4, 4)) == (
@@ -160,7 +163,7 @@ def test_options_of_a_choice_have_one_scale() -> None:
         ]
         return params.Choice.model_validate({"op": "choice", "of": options})
 
-    assert scale_of([params.Bicubic(op="bicubic", scale=2), choice(2, 2)]) == (4, 4)
+    assert scale_of([Bicubic(op="bicubic", scale=2), choice(2, 2)]) == (4, 4)
     with pytest.raises(VSRError, match="different scales"):
         scale_of([choice(2, 3)])
 
@@ -170,6 +173,7 @@ def test_fit_sets_the_scale_from_hr_inside_a_choice_too() -> None:
     choice = {"op": "choice", "of": [{"share": 1, "steps": [fit]}]}
     nested = {"op": "choice", "of": [{"share": 1, "steps": [choice]}]}
     for step in (choice, nested):
-        assert scale_of(
-            [params.Bicubic(op="bicubic", scale=2), params.Choice.model_validate(step)]
-        ) == (4, 4)
+        assert scale_of([Bicubic(op="bicubic", scale=2), params.Choice.model_validate(step)]) == (
+            4,
+            4,
+        )

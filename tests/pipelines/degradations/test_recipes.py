@@ -23,6 +23,7 @@ from pipelines import params
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import CODECS, draw, rng
+from pipelines.degradations.steps.temporal import Temporal
 from pipelines.support.errors import VSRError
 
 SHIPPED = params.load(params.ROOT / "params.yaml").recipes
@@ -241,7 +242,7 @@ def test_any_recipe(
 ) -> None:
     recipe = RECIPE.validate_python(steps)
     frames = moving(count, height, width)
-    times = [step for step in recipe if isinstance(step, params.Temporal)]
+    times = [step for step in recipe if isinstance(step, Temporal)]
     try:
         lr, drawn = degraded(recipe, frames, clip)
     except VSRError as error:

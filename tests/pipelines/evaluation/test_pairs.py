@@ -16,12 +16,12 @@ from PIL import Image
 import models
 from models import Network
 from models.common.resize import imresize, imresize_to
-from pipelines import params
 from pipelines.clips import video
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.clips.video.images import decode_picture
 from pipelines.degradations import recipes
+from pipelines.degradations.steps.bicubic import Bicubic
 from pipelines.evaluation import metrics, results
 from pipelines.evaluation.pair_scores import Clip, ClipResult, Score, combine, score
 from pipelines.evaluation.pictures import pictured
@@ -294,7 +294,7 @@ def test_workers_at_any_scale(
     crop: tuple[int, int],
 ) -> None:
     """HR is cropped to the part that LR was made from, round(LR x scale)."""
-    recipe = [params.Bicubic(op="bicubic", scale=scale)]
+    recipe = [Bicubic(op="bicubic", scale=scale)]
     frames = noise(6, 3, *hr)
     degraded, drawn = recipes.degrade(
         recipe, frames, degradation="d", clip="c", count=3, size=hr, fps=25

@@ -16,9 +16,9 @@ from torch import Tensor, nn
 
 import models
 from models.common.resize import imresize_to
-from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
+from pipelines.degradations.steps.bicubic import Bicubic
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
@@ -142,7 +142,7 @@ def test_lr_clips_equal_those_of_the_degradation(hr: Store, step: int) -> None:
     for clip, expected in zip(batch["hr"], batch["lr"], strict=True):
         frames = list((clip * 255).round().byte().permute(0, 2, 3, 1).numpy())
         made, drawn = recipes.degrade(
-            [params.Bicubic(op="bicubic", scale=side / 8)],
+            [Bicubic(op="bicubic", scale=side / 8)],
             frames,
             degradation="x",
             clip="y",

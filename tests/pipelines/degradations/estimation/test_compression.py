@@ -21,6 +21,8 @@ from pipelines.degradations.estimation.estimate import Estimate
 from pipelines.degradations.estimation.severity import Severity, near, of_degraded
 from pipelines.degradations.estimation.spectra import luma
 from pipelines.degradations.steps import codec
+from pipelines.degradations.steps.bicubic import Bicubic
+from pipelines.degradations.steps.gaussian_noise import GaussianNoise
 from pipelines.tools.diagnosis import codec_estimate, recipe
 from pipelines.tools.diagnosis.diagnose import diagnose
 from tests.support.front_door import put, run_ffmpeg
@@ -171,6 +173,6 @@ def test_a_recipe_without_noise_has_none() -> None:
         (frame + np.random.default_rng(0).normal(0, 6, frame.shape)).clip(0, 255).astype(np.uint8)
         for frame in FRAMES[:2]
     ]
-    clean = of_degraded(grainy, [params.Bicubic(op="bicubic", scale=4)])
-    noisy = of_degraded(grainy, [params.GaussianNoise(op="gaussian_noise", sigma=6, grey=0)])
+    clean = of_degraded(grainy, [Bicubic(op="bicubic", scale=4)])
+    noisy = of_degraded(grainy, [GaussianNoise(op="gaussian_noise", sigma=6, grey=0)])
     assert clean and noisy and clean.noise == 0 < noisy.noise and clean.blur == noisy.blur

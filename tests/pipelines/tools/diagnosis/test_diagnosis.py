@@ -25,7 +25,9 @@ from pipelines.degradations import filtering, recipes
 from pipelines.degradations.estimation import estimator
 from pipelines.degradations.estimation.estimate import Estimate, Unknown
 from pipelines.degradations.estimation.spectra import luma, mirrored, spectra, transposed
+from pipelines.degradations.steps.anisotropic import Anisotropic
 from pipelines.degradations.steps.jpeg import jpeg
+from pipelines.degradations.steps.x264 import X264
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis import codec_estimate, frames, recipe
 from pipelines.tools.diagnosis import noise as kinds
@@ -344,10 +346,10 @@ def test_a_recipe_is_added_and_the_rest_stays(
     assert (kept.blur, kept.noise) == pytest.approx((severity.blur, severity.noise), abs=1e-3)
     made = known.recipes["mine"]
     blur = found.found["blur"]
-    assert isinstance(made[0], params.Anisotropic) and made[0].sigma_x == pytest.approx(
+    assert isinstance(made[0], Anisotropic) and made[0].sigma_x == pytest.approx(
         4 * blur["sigma_x"].value, abs=1e-3
     )
-    assert isinstance(made[-1], params.X264) and made[-1].crf == 24
+    assert isinstance(made[-1], X264) and made[-1].crf == 24
     lr, _ = recipes.degrade(
         made, clip[:3], degradation="mine", clip="c", count=3, size=(216, 384), fps=RATE
     )
@@ -372,7 +374,7 @@ def test_several_clips_give_ranges(found: Diagnosis, tmp_path: Path) -> None:
     recipe.add(path, "ours", two, 4)
     first, *_, last = params.load(path).recipes["ours"]
     assert (
-        isinstance(first, params.Anisotropic)
+        isinstance(first, Anisotropic)
         and isinstance(first.sigma_x, params.Range)
         and first.sigma_x.high == 8
     )

@@ -1,26 +1,47 @@
-"""Shipped weights are the unchanged outputs of the commands that `vsr weights` prints."""
+"""The command that `vsr weights` prints trains weights that are as good as the shipped ones."""
 
 import os
-import re
 import subprocess
-from pathlib import Path
 
+import numpy as np
 import pytest
 
-from pipelines import weights
-from pipelines.restoring.measure import hardware
-from pipelines.support.disk.digests import sha256
+from pipelines import api, params
+from pipelines.clips.synthetic import collage
+from pipelines.support.psnr import psnr
 from pipelines.weights.catalogue import SHIPPED
 from tests.support.front_door import VSR
 
-OF_FAMILY_26 = "c37b00997fd804f7f692645c354af62dbbe4684df970ecab4b440dc0afb45e3a"
-"""What release 0.9 trains on an EPYC of CPU family 26. It is not the shipped file."""
+UNSEEN = params.Collage(
+    kind="collage",
+    source="data/code/parallax.json",
+    seed=99,
+    height=192,
+    width=192,
+    frames=4,
+    clips={"test": 8},
+)
+TOLERANCE = 0.1
+"""In dB. Processors round differently, so two trainings need not end with the same weights."""
+
+
+def mean_psnr(model):
+    """The mean PSNR of a model on the `UNSEEN` clips, under the degradation of lite_fast."""
+    scores = []
+    for name, split in collage.clips(UNSEEN):
+        truth = np.stack([frame["rgb"] for frame in collage.render(UNSEEN, name, split)])
+        restored = api.restore(model, api.degrade(truth, "video_x2"), options=api.Options(scale=2))
+        scores.append(psnr(restored.astype(np.float64), truth.astype(np.float64)))
+    return np.mean(scores)
 
 
 @pytest.mark.long
-def test_dvc_repro_trains_lite_fast_again_byte_for_byte(tmp_path):
-    if "EPYC" not in hardware("cpu"):
-        pytest.skip("the weights were trained on an EPYC, and other processors round differently")
+@pytest.mark.timeout(3600)
+def test_dvc_repro_trains_lite_fast_again_to_the_shipped_quality(tmp_path):
+    expected = mean_psnr(api.load("lite_fast"))
+    untrained = mean_psnr(api.load(method="bicubic"))
+    assert expected > untrained + 3 * TOLERANCE  # or a failed training could pass
+
     shipped = SHIPPED["lite_fast"]
     environment = os.environ | {"PATH": f"{VSR.parent}{os.pathsep}{os.environ['PATH']}"}
     one_core = ["taskset", "-c", str(min(os.sched_getaffinity(0)))]
@@ -28,6 +49,4 @@ def test_dvc_repro_trains_lite_fast_again_byte_for_byte(tmp_path):
         [*one_core, "bash", "-c", shipped.command], cwd=tmp_path, env=environment, check=True
     )
     trained = tmp_path / shipped.study / "data/trained" / shipped.experiment / "model.safetensors"
-    expected = weights.find("lite_fast").files["lite_fast.safetensors"]
-    is_family_26 = re.search(r"^cpu family\s*: 26$", Path("/proc/cpuinfo").read_text(), re.M)
-    assert sha256(trained) in ({expected, OF_FAMILY_26} if is_family_26 else {expected})
+    assert mean_psnr(api.load(trained)) == pytest.approx(expected, abs=TOLERANCE)

@@ -56,7 +56,7 @@ def heading(name: str) -> Heading:
 
     Names that the registry does not know, from older results, are shown as they are and not ranked.
     """
-    metric = registry.METRICS.get(name) or registry.own.defined().get(name)
+    metric = registry.METRICS.get(name) or registry.own_metric.defined().get(name)
     if metric is None:
         return Heading(name, name, "", 4, None)
     return Heading(name, metric.label, metric.unit, metric.decimals, metric.higher_is_better)

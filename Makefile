@@ -10,7 +10,7 @@
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
 # make ui        the comparison in MLflow, in a browser
-.PHONY: setup benchmark demo demo-all test lint types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
+.PHONY: setup benchmark demo test lint types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -23,8 +23,6 @@ MOVED := $(shell test -f .venv/bin/activate && ! test -L .venv && ! grep -qF '$(
 DEMO := bicubic lite_clean lite_video_v2 dcgu_collage dap_collage ada_vsr_collage seem_lite_segments rdg_lite sdatc_lite star_lite basicvsr_muon lite_tuned_bd cascade_flow
 DEMO_SUITES := downscaled blurred degraded frame_rate buffers
 BENCHMARK_SUITES := benchmark $(addprefix seven_,x4 scales frame_rate compressed realworld rendered)
-STUDIES := fidelity guided robustness online realworld space_time arbitrary_scale rendering compressed
-ALL := workspaces/demo-all
 BENCHMARK := workspaces/benchmark
 unexport PYTHONDONTWRITEBYTECODE  # images of containers often set it, and every process would compile the project again
 
@@ -57,12 +55,6 @@ demo: $(READY)
 	@echo "Next:    make ui opens the comparison in MLflow."
 	@echo "Priors:  this demo downloads nothing, so Felzenszwalb's masks stand in for SAM's and DIS's flow for RAFT's."
 	@echo "         With SAM and RAFT: $(BIN)/vsr repro -j 2 seem_lite_sam cascade_raft"
-
-demo-all: $(READY)
-	test -f $(ALL)/params.yaml || $(BIN)/vsr init $(ALL) $(addprefix --study ,$(STUDIES))
-	cd $(ALL) && "$(CURDIR)/$(BIN)/vsr" repro --jobs 2 $(addprefix --suite ,$(STUDIES))
-	@echo
-	@echo "These paths are in $(ALL); for MLflow, run vsr ui there."
 
 test: $(READY)
 	$(MAKE) --no-print-directory --jobs 2 lint tests

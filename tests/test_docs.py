@@ -170,7 +170,7 @@ def _names() -> dict[str, set[str]]:
     """The names that commands and examples may use, by kind, with those that the pages tell the
     reader to make.
     """
-    shipped = studies.listed().values()
+    shipped = studies.shipped().values()
     examples = [yaml.safe_load(block) for page in MANUAL for block in _blocks(page, "yaml")]
     trees = [*(study.tree for study in shipped), *examples]
     tested = {

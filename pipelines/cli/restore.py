@@ -49,7 +49,6 @@ PANELS = {
         "--method",
         "--weights",
         "--prior",
-        "--masks",
         "--adapt",
         "--prompt",
         "--strength",
@@ -136,13 +135,6 @@ def restore(
         typer.Option(
             help="A prior of params.yaml for a guided network, or several as in `sam,raft`; by "
             "default those that the network was trained with."
-        ),
-    ] = None,
-    masks: Annotated[
-        str | None,
-        typer.Option(
-            help="Instead of --prior: an entry of `masks` in params.yaml, whatever the network was "
-            "trained with."
         ),
     ] = None,
     adapt: Annotated[
@@ -357,7 +349,7 @@ def restore(
     """
     options = FileOptions(
         scale=scale, size=size, height=height, width=width,
-        prior=prior, masks=masks, adapt=adapt, protocol=protocol, cuts=cuts, strength=strength,
+        prior=prior, adapt=adapt, protocol=protocol, cuts=cuts, strength=strength,
         window=window, overlap=overlap, tile=tile, tile_overlap=tile_overlap,
         raw=raw, matrix=matrix, levels=levels, alpha=alpha, exclude=exclude,
         start=start, end=end, deinterlace=deinterlace, fields=fields,

@@ -110,7 +110,7 @@ def add(
     from pipelines.workspace import creation, studies
 
     if show:
-        selected = [studies.named(name) for name in names or studies.listed()]
+        selected = [studies.named(name) for name in names or studies.shipped()]
         for study in sorted(selected, key=lambda study: not study.embedded):
             print(f"{study.name}: {study.title}")
             _say_needs(creation.load_studies([study.name]))
@@ -148,8 +148,7 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
         return loaded
     offered = {suite for study in studies.shipped().values() for suite in study.tree["suites"]}
     if misspelt := [suite for suite in lacking if suite not in offered]:
-        listed = (suite for study in studies.listed().values() for suite in study.tree["suites"])
-        raise unknown("suite", misspelt[0], {*loaded.suites, *listed})
+        raise unknown("suite", misspelt[0], {*loaded.suites, *offered})
     needed_studies = studies.providing(names, lacking)
     for name in (*names, *lacking):
         defining_studies = [

@@ -33,19 +33,6 @@ SYSTEMS = "systems"
 OF_PAPER_SIZE = {"ada_vsr", "dap", "dcgu", "published", "rdg", "rivals", "sdatc", "seem", "star"}
 """The studies that are meant for a GPU cluster."""
 
-UNLISTED = {
-    "arbitrary_scale",
-    "compressed",
-    "fidelity",
-    "guided",
-    "online",
-    "realworld",
-    "rendering",
-    "robustness",
-    "small_systems",
-    "space_time",
-}
-"""Released studies whose networks are too small to show anything. They work, but are not offered."""
 
 _MAPS = (
     *(
@@ -125,18 +112,13 @@ def shipped() -> dict[str, Study]:
     }
 
 
-def listed() -> dict[str, Study]:
-    """The studies that listings and messages offer, keyed by name."""
-    return {name: study for name, study in shipped().items() if name not in UNLISTED}
-
-
 def named(name: str) -> Study:
-    """Return a shipped study, whether it is listed or not.
+    """Return a shipped study by its name.
 
     Raises:
-        VSRError: there is no such study; the message suggests a listed one.
+        VSRError: there is no such study; the message suggests a similar name.
     """
-    return shipped().get(name) or params.entry("study", listed(), name)
+    return params.entry("study", shipped(), name)
 
 
 def providing(names: Iterable[str], suites: Iterable[str] = ()) -> list[str]:

@@ -5,11 +5,11 @@ import json
 import imageio_ffmpeg
 import numpy as np
 import pytest
-import yaml
 
 from pipelines.graph.registry import all_kinds, kind_of
+from tests.support import choices
 from tests.support.front_door import put
-from tests.support.project import ROOT, clone
+from tests.support.project import clone
 from tests.support.tiny_workspace import tiny
 
 pytest.importorskip("diffusers")
@@ -32,8 +32,7 @@ def with_every_kind(params):
     short = {"iterations": 2, "validate_every": 2, "batch": 1}
     denoiser["training"] |= {**short, "crop": 8, "clip_length": 2}
     params["methods"]["sdatc_mini"] = {"small_denoiser": denoiser}
-    study = yaml.safe_load((ROOT / "studies/small_systems.yaml").read_text())
-    autoencoder = study["starts"]["latents_parallax"] | {"corpus": "parallax"}
+    autoencoder = choices.shipped()["starts"]["latents_parallax"]
     autoencoder["training"] |= {**short, "crop": 32}
     params["starts"]["autoencoder"] = autoencoder
     pair = {"corpus": "parallax", "degradation": "bi_x4"}

@@ -119,7 +119,7 @@ def main():
         arguments.file.write_bytes(lzma.compress(json.dumps(record, sort_keys=True).encode()))
         return 0
     record, lines = recorded(), []
-    for name in arguments.workspaces or record:
+    for name in arguments.workspaces or sorted(record.keys() & names()):
         lines += differences(record[name], decide(name), name)
     print(*lines, f"{len(lines)} differences", sep="\n")
     return bool(lines)

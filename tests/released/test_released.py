@@ -1,8 +1,7 @@
-"""What a release offered keeps working, and what it stored opens. `released/write.py` recorded both with the release's own code."""
+"""What a release stored opens. `released/write.py` wrote it with the release's own code."""
 
 from __future__ import annotations
 
-import ast
 import functools
 import json
 import shutil
@@ -43,8 +42,8 @@ each_release = pytest.mark.parametrize(
 
 
 @functools.cache
-def surface(release: str) -> dict[str, Any]:
-    return json.loads((HERE / release / "surface.json").read_text())
+def recorded(release: str) -> dict[str, Any]:
+    return json.loads((HERE / release / "recorded.json").read_text())
 
 
 def unpack(release: str, folder: Path, *archives: str) -> Path:
@@ -80,27 +79,11 @@ def gone(released: dict[str, list[str]], now: dict[str, Any]) -> list[str]:
 
 
 @each_release
-def test_commands_and_flags_stay(release: str) -> None:
-    assert gone(surface(release)["flags"], write.flags()) == []
-
-
-@each_release
 def test_networks_recipes_and_profiles_stay(release: str) -> None:
-    released, shipped = surface(release), params.load()
+    released, shipped = recorded(release), params.load()
     assert set(released["networks"]) - set(models.names()) == set()
     assert set(released["recipes"]) - set(shipped.recipes) == set()
     assert gone(released["profiles"], shipped.methods) == []
-
-
-def test_environment_variables_stay_in_the_code() -> None:
-    """Each is a whole string or a keyword in the code; a docstring or a message does not count."""
-    released = {name for release in RELEASES for name in surface(release)["variables"]}
-    for file in (HERE.parent.parent / "pipelines").rglob("*.py"):
-        text = file.read_text()
-        for node in ast.walk(ast.parse(text)) if any(name in text for name in released) else ():
-            if isinstance(node, ast.Constant | ast.keyword):
-                released.discard(node.value if isinstance(node, ast.Constant) else node.arg)
-    assert released <= {"RAY_AUTH_MODE", "RAY_AUTH_TOKEN_PATH", "RAY_TMPDIR"}  # Ray reads these
 
 
 @pytest.mark.slow
@@ -114,7 +97,7 @@ def test_fields_of_json_and_csv_stay(
         return done.out
 
     assert (
-        gone(surface(release)["fields"], write.fields(output, tmp_path, videos=release != FIRST))
+        gone(recorded(release)["fields"], write.fields(output, tmp_path, videos=release != FIRST))
         == []
     )
 
@@ -147,7 +130,7 @@ def test_the_first_dcgu_is_created_by_its_options_and_learns() -> None:
 
 @each_release
 def test_clips_and_priors_open(release: str, workspace: Path) -> None:
-    stores = surface(release)["stores"]
+    stores = recorded(release)["stores"]
     assert {path: write.digests(Store(path)) for path in stores} == stores
     for kind, prior, channels in ("masks", "segments", 64), ("flow", "motion", 4):
         (store,) = (Store(path) for path in stores if prior in Path(path).parts)
@@ -175,7 +158,7 @@ def test_records_describe_their_networks(release: str, workspace: Path) -> None:
 
 
 def test_records_of_all_first_networks_are_completed_also_in_a_join(tmp_path: Path) -> None:
-    parts = [{"network": name, "params": {}} for name in surface(FIRST)["networks"]]
+    parts = [{"network": name, "params": {}} for name in recorded(FIRST)["networks"]]
     (tmp_path / saved_network.RECORD).write_text(json.dumps({"parts": parts}))
     for part in saved_network.read(tmp_path)["parts"]:
         kind = registry.network_class(part["network"])
@@ -209,7 +192,7 @@ def test_a_training_resumes_to_the_weights_that_it_ended_with(
 @each_release
 def test_results_show_the_figures_that_they_showed(release: str, workspace: Path, vsr: Vsr) -> None:
     shown = json.loads(vsr("compare", "bicubic", "plain", "guided", "--json").out)
-    for now, released in zip(shown, surface(release)["compared"], strict=True):
+    for now, released in zip(shown, recorded(release)["compared"], strict=True):
         assert {key: now[key] for key in released} == pytest.approx(released)
     cells = {cell.method: cell for cell in results.load(workspace / "results")}
     plain = cells["plain"]
@@ -247,7 +230,7 @@ def test_mlflow_ranks_the_runs_that_it_has(release: str, workspace: Path) -> Non
 
 @pytest.mark.slow
 @each_release
-def test_restore_takes_masks_and_channels_last(release: str, workspace: Path, vsr: Vsr) -> None:
+def test_restore_takes_the_prior_and_channels_last(release: str, workspace: Path, vsr: Vsr) -> None:
     assert vsr("export", "data/lr/parallax/bi_x4", "lr").code == 0
     clip, weights = (
         sorted(Path("lr").iterdir())[0],
@@ -255,8 +238,7 @@ def test_restore_takes_masks_and_channels_last(release: str, workspace: Path, vs
     )
     assert vsr("restore", clip, "recorded", *weights).code == 0
     assert (
-        vsr("restore", clip, "named", *weights, "--masks", "segments_of_lr", "--channels-last").code
-        == 0
+        vsr("restore", clip, "named", *weights, "--prior", "segments", "--channels-last").code == 0
     )
     assert np.shape(pngs(Path("named"))) == (3, 48, 48, 3)
     assert np.array_equal(pngs(Path("named")), pngs(Path("recorded")))
@@ -264,16 +246,6 @@ def test_restore_takes_masks_and_channels_last(release: str, workspace: Path, vs
         Path("params.yaml").read_text().replace("min_size: 8", "min_size: 9")
     )
     assert "is another one" in error(vsr("restore", clip, "other", *weights, "--prior", "segments"))
-    assert vsr("restore", clip, "other", *weights, "--masks", "segments").code == 0
-    assert "unknown masks 'motion'" in error(
-        vsr("restore", clip, "no", *weights, "--masks", "motion")
-    )
-    assert "exclude each other" in error(
-        vsr("restore", clip, "no", *weights, "--masks", "segments", "--prior", "segments")
-    )
-    assert "omit --masks" in error(
-        vsr("restore", clip, "no", "--method", "bicubic", "--masks", "segments")
-    )
 
 
 @pytest.mark.parametrize("channels_last", [False, True])

@@ -1,4 +1,4 @@
-"""Writes what a release offered and stored, with the release's own code. `test_released.py` holds later commits to it.
+"""Writes what a release stored, with the release's own code. `test_released.py` holds later commits to it.
 
 In a clone of the release that may be changed, since its params.yaml is replaced:
 
@@ -6,7 +6,7 @@ In a clone of the release that may be changed, since its params.yaml is replaced
 
 | file | content |
 |---|---|
-| `surface.json` | commands and flags, names, parameters of functions, environment variables, fields of JSON and CSV |
+| `recorded.json` | the names that a user's params refer to, the fields of JSON and CSV, the digests of the stores, the scores |
 | `networks.tar.xz` | every small network, and samples of the frames that it gave |
 | `stores.tar.xz`, `results.tar.xz`, `workspace.tar.xz` | a tiny workspace after `vsr repro` |
 | `training.tar.xz` | a training state, and the weights that its training ended with |
@@ -14,12 +14,10 @@ In a clone of the release that may be changed, since its params.yaml is replaced
 
 from __future__ import annotations
 
-import ast
 import csv
 import getpass
 import hashlib
 import importlib
-import inspect
 import json
 import re
 import socket
@@ -28,19 +26,16 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import tomllib
 from collections.abc import Callable, Iterable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
 import torch
-import typer.main
 import yaml
 
 import models
-from pipelines import cli, params
+from pipelines import params
 from pipelines.clips.store import Store
 
 STORES = ("hr/parallax", "lr/parallax/bi_x4")
@@ -65,35 +60,6 @@ VARIANTS: dict[str, list[dict[str, Any]]] = {
     ],
 }
 """Options besides those of the small profiles, for the networks of the first release that the second did not open."""
-
-
-def flags() -> dict[str, list[str]]:
-    """The commands of `vsr` with their flags."""
-    with mock.patch.object(typer.Typer, "__call__", autospec=True) as called:
-        cli.main()
-    commands = typer.main.get_command(called.call_args.args[0]).commands
-    return {
-        name: [
-            flag
-            for one in command.params
-            for flag in (*one.opts, *one.secondary_opts)
-            if flag.startswith("-")
-        ]
-        for name, command in commands.items()
-    }
-
-
-def parameters(function: Any) -> list[str]:
-    """The names of the parameters of a function or class: `name=` if it has a default, `*name` if it takes only a keyword."""
-    try:
-        found = inspect.signature(function).parameters.values()
-    except ValueError:  # a class with a built-in constructor
-        return []
-    named = [one for one in found if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
-    return [
-        "*" * (one.kind == one.KEYWORD_ONLY) + one.name + "=" * (one.default is not one.empty)
-        for one in named
-    ]
 
 
 def frames(network: models.Network) -> torch.Tensor:
@@ -184,51 +150,6 @@ def fields(vsr: Callable[..., str], scratch: Path, *, videos: bool) -> dict[str,
     tables |= {str(path): path.read_text() for path in sorted(Path("report").glob("*.csv"))}
     found = {name: sorted(keys(json.loads(text))) for name, text in texts.items()}
     return found | {name: next(csv.reader(text.splitlines())) for name, text in tables.items()}
-
-
-def _python_names(first: bool) -> dict[str, list[str]]:
-    """The parameters of public functions, classes and methods by `module:name`; of the first release, those that its docs showed."""
-    files = sorted(file for top in ("models", "pipelines") for file in Path(top).rglob("*.py"))
-    found = {f"models:{name}": parameters(getattr(models, name)) for name in models.__all__}
-    if Path("vsr").is_dir():
-        vsr = importlib.import_module("vsr")
-        found |= {f"vsr:{name}": parameters(getattr(vsr, name)) for name in vsr.__all__}
-    version = tomllib.loads(Path("pyproject.toml").read_text())["project"]["version"]
-    if tuple(map(int, version.split("."))) >= (0, 6):
-        return found  # the names that docs/python.md lists; earlier releases record the others
-    for file in files:
-        module = ".".join(file.with_suffix("").parts).removesuffix(".__init__")
-        shown = module in (
-            "pipelines.clips.store",
-            "pipelines.degradations.recipes",
-            "pipelines.degradations.draw",
-        )
-        if not shown and (
-            first or module.startswith(("pipelines.runtime", "pipelines.cli.", "models.native"))
-        ):
-            continue
-        for node in ast.parse(file.read_text()).body:
-            if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name[0] != "_":
-                value = getattr(importlib.import_module(module), node.name)
-                found[f"{module}:{node.name}"] = parameters(value)
-                for name, method in vars(value).items() if inspect.isclass(value) else ():
-                    if inspect.isfunction(method) and name[0] != "_":
-                        found[f"{module}:{node.name}.{name}"] = parameters(method)
-    return found
-
-
-def _variables() -> list[str]:
-    """The environment variables that the docs name and the code reads."""
-    docs, code = (
-        set(
-            re.findall(
-                r"\b(?:VSR|RAY|MLFLOW)_[A-Z_]+",
-                "".join(file.read_text() for file in Path().glob(pattern)),
-            )
-        )
-        for pattern in ("docs/**/*.md", "pipelines/**/*.py")
-    )
-    return sorted(docs & code)
 
 
 def _networks(methods: dict[str, Any], first: bool, folder: Path) -> None:
@@ -385,13 +306,10 @@ def main(out: Path) -> None:
     """Write the files to `out`."""
     first, shipped = not Path("recipes").is_dir(), params.load()
     out.mkdir(parents=True, exist_ok=True)
-    surface = {
-        "flags": flags(),
+    recorded = {
         "networks": models.names(),
         "recipes": list(shipped.recipes),
         "profiles": {name: list(profiles) for name, profiles in shipped.methods.items()},
-        "variables": _variables(),
-        "python": _python_names(first),
     }
     with tempfile.TemporaryDirectory() as folder:
         _networks(shipped.methods, first, Path(folder))
@@ -402,14 +320,14 @@ def main(out: Path) -> None:
         )
         _tiny_params(first)
         _vsr("repro")
-        surface["fields"] = fields(_vsr, Path(folder), videos=not first)
+        recorded["fields"] = fields(_vsr, Path(folder), videos=not first)
     stores = [
         path.parent
         for path in sorted(Path("data").rglob("manifest.parquet"))
         if path.parts[1] != "truth"
     ]
-    surface["stores"] = {str(store): digests(Store(store)) for store in stores}
-    surface["compared"] = json.loads(_vsr("compare", "bicubic", "plain", "guided", "--json"))
+    recorded["stores"] = {str(store): digests(Store(store)) for store in stores}
+    recorded["compared"] = json.loads(_vsr("compare", "bicubic", "plain", "guided", "--json"))
     _interrupted_training(first)
     _anonymise(Path("mlflow.db"))
     results = [
@@ -425,8 +343,8 @@ def main(out: Path) -> None:
     _pack(out / "training.tar.xz", Path(), [Path("last.pt"), Path("ended.pt")])
     _pack(out / "workspace.tar.xz", Path(), others)
     # One line for each entry, to keep the file short and searchable.
-    lines = re.sub(r"\n {3,}|\n  (?=[\]}])", "", json.dumps(surface, indent=1))
-    (out / "surface.json").write_text(lines + "\n")
+    lines = re.sub(r"\n {3,}|\n  (?=[\]}])", "", json.dumps(recorded, indent=1))
+    (out / "recorded.json").write_text(lines + "\n")
 
 
 if __name__ == "__main__":

@@ -14,8 +14,8 @@ RELEASED = Path(__file__).parents[1] / "released" / "params_d887e7c.yaml"
 
 
 def shipped(root: Path | None = None) -> Tree:
-    """What a workspace has, the maps that have files of their own among it. By default all small
-    studies of the suites: they are the params.yaml of release d887e7c, see test_studies.py.
+    """What a workspace has, the maps that have files of their own among it. By default the
+    params.yaml of release d887e7c, which has a small experiment for every kind of method.
     """
     tree = load((root / "params.yaml" if root else RELEASED).read_text(), CSafeLoader)
     tree.pop("version", None)

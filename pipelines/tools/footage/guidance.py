@@ -76,9 +76,7 @@ _INEFFECTIVE_PRIORS = {
 """What the user is told before a prior is computed for these weights, see docs/systems.md."""
 
 
-def guiding(
-    network: Network, weights: Path | None, name: str | None, device: str, masks: str | None = None
-) -> Guiding:
+def guiding(network: Network, weights: Path | None, name: str | None, device: str) -> Guiding:
     """Return a function that maps a clip to the network's inputs: frames, and priors by keyword.
 
     Args:
@@ -87,8 +85,6 @@ def guiding(
         name: a prior of params.yaml, or several joined by commas; None for those in the record or
             of shipped weights, or for the G-buffers beside the frames.
         device: the device that computes the prior.
-        masks: instead of `name`, an entry of `masks` in params.yaml, or that entry's prior. It may
-            differ from the prior in the record.
 
     Raises:
         VSRError: a prior is given but the network uses none or was trained with another; a needed
@@ -99,10 +95,6 @@ def guiding(
     from pipelines import params
     from pipelines.priors import assignment, computed
 
-    if masks is not None and name is not None:
-        raise VSRError("--masks and --prior exclude each other: choose one.")
-    if masks is not None and "masks" not in network.priors:
-        raise VSRError(f"{network.name} is not guided by masks: omit --masks.")
     if not network.priors:
         if name is not None:
             raise VSRError(f"{network.name} uses no prior: omit --prior.")
@@ -110,7 +102,7 @@ def guiding(
     published = registered(network, weights)
     if published and published.file in _INEFFECTIVE_PRIORS:
         log.info(_INEFFECTIVE_PRIORS[published.file])
-    if name is None and masks is None:
+    if name is None:
         if "motion" in network.priors:
             return partial(_with_gbuffers, network, set())
         if published and published.prior:
@@ -121,13 +113,6 @@ def guiding(
     usable_priors = config.priors_of(network.priors)
     trained = _trained_priors(weights)
     names = name.split(",") if name else [prior["name"] for prior in trained]
-    if masks is not None:
-        segmenters = {prior: prior for prior in config.priors_of(("masks",))}
-        segmenters |= {key: entry.prior for key, entry in config.masks.items()}
-        trained = [prior for prior in trained if prior["kind"] != "masks"]
-        if len(network.priors) == 1:  # it may also be a user's own prior that gave the masks
-            trained = []
-        names = [params.entry("masks", segmenters, masks), *(prior["name"] for prior in trained)]
     kinds = " and ".join(network.priors)
     for prior in trained:
         if prior["kind"] == params.GIVEN:
@@ -153,7 +138,7 @@ def guiding(
         )
     models = {each: params.entry("prior", usable_priors, each) for each in names}
     assigned = assignment.assign(config, names, network.name, network.priors)
-    # A record lists its priors in this order. With --masks, it has none for the first.
+    # A record lists its priors in this order.
     in_order = config.in_order_of_kinds(names)
     for prior, each in zip(reversed(trained), reversed(in_order), strict=False):
         _check_prior(prior, each, models[each])

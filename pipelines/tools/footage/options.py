@@ -24,7 +24,6 @@ class Options:
     height: int | None = None
     width: int | None = None
     prior: str | None = None
-    masks: str | None = None
     adapt: int | None = None
     protocol: str | None = None
     window: int | None = None

@@ -58,9 +58,6 @@ def write_restored(
         )
 
     time_scale = model.network.time_scale
-    # An earlier release detected cuts in advance and had them in the key. The empty entry lets
-    # its partial outputs resume.
-    resume_key = {**identity, "cuts": []}
     _, comparison = media.write_like(
         destination,
         clip,
@@ -68,7 +65,7 @@ def write_restored(
         None,
         writing,
         sizes.written,
-        resume_key,
+        identity,
         progress.note,
         time_scale,
     )

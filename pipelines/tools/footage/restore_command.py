@@ -34,23 +34,6 @@ log = logging.getLogger(__name__)
 UNCHANGED_FRAMES = ("codec", "crf", "fps", "no_sound", "report", "exclude")
 """The options that do not affect the restored frames, and so are not in the resume key."""
 
-ADDED = (
-    "masks",
-    "channels_last",
-    "height",
-    "width",
-    "start",
-    "end",
-    "deinterlace",
-    "fields",
-    "levels",
-    "prompt",
-)
-"""Options that an earlier release lacked.
-
-They enter the resume key only when set, so that release's partial outputs still resume.
-"""
-
 
 def restore_files(
     model: Model,
@@ -153,13 +136,9 @@ def _identity(model: Model, options: FileOptions) -> dict[str, object]:
         "precision": model.speed.precision,
         "compile_network": model.speed.compile,
         "channels_last": model.speed.channels_last,
+        "denoise": model.denoise,
     }
-    # Like the options in ADDED, these two enter the key only when set; but 0 counts as set.
-    if options.strength is None:
-        del key["strength"]
-    if model.denoise is not None:
-        key["denoise"] = model.denoise
-    return {name: value for name, value in sorted(key.items()) if value or name not in ADDED}
+    return dict(sorted(key.items()))
 
 
 def _check_used(

@@ -40,9 +40,7 @@ class Restorer:
         )
         self._as_published = options.protocol is not None
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
-        self._guided = guidance.guiding(
-            network, checkpoint, options.prior, model.device, options.masks
-        )
+        self._guided = guidance.guiding(network, checkpoint, options.prior, model.device)
         self._adapted = guidance.adapting(network, checkpoint, options.adapt, model.device)
         self._scales = guidance.scales_of(network, checkpoint)
         self.divider = Divider(model, options)

@@ -17,13 +17,14 @@ from fractions import Fraction
 from pathlib import Path
 
 import pytest
+import typer.main
 from typer import rich_utils
 
 from pipelines import params
+from pipelines.cli import application
 from pipelines.cli.restore import PANELS
 from pipelines.clips import video
 from pipelines.support.console.progress import Progress
-from tests.released.write import flags as commands
 from tests.support import choices
 from tests.support.front_door import VSR, Vsr, error, film, moving, pngs, put, resized, tree
 
@@ -49,6 +50,10 @@ def panels(shown: str) -> dict[str, list[str]]:
     """The first word of every entry of a help page, by heading."""
     boxes = re.findall(r"╭─ (.*?) ─(.*?)╰", shown, re.DOTALL)
     return {heading: re.findall(r"^│ (\S+)", box, re.MULTILINE) for heading, box in boxes}
+
+
+def commands() -> list[str]:
+    return list(typer.main.get_command(application()).commands)
 
 
 def test_help_is_quick_to_load() -> None:

@@ -50,10 +50,10 @@ def settings_of(prior):
 @pytest.mark.parametrize(
     ("preset", "study", "name"),
     [
-        ("sam2_tiny", "small_systems", "sam_tiny"),
-        ("raft_small", "small_systems", "raft"),
-        ("felzenszwalb", "small_systems", "segments"),
-        ("dis", "small_systems", "motion"),
+        ("sam2_tiny", "systems", "sam_tiny"),
+        ("raft_small", "systems", "raft"),
+        ("felzenszwalb", "systems", "segments"),
+        ("dis", "systems", "motion"),
         ("sam_vit_h", "seem", "sam"),
         ("raft_large", "sdatc", "raft_large"),
     ],
@@ -119,6 +119,6 @@ def test_masks_are_computed_where_a_method_reads_them(load):
 
 def test_a_study_is_merged_into_short_params():
     short = SHORT + "baselines:\n  bicubic: {method: bicubic, profile: published}\n"
-    merged = studies.merge(short, ["small_systems"])
+    merged = studies.merge(short, ["systems"])
     assert not {"baselines.bicubic", "priors.raft"} & {*merged.kept}
     assert yaml.safe_load(merged.text)["masks"]

@@ -12,11 +12,9 @@ from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.workspace import costs, creation, studies, yaml_editor
-from tests.support import choices
 from tests.support.front_door import error
 from tests.support.project import recall_analyses
 
-RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
 PRETRAINED = {"rivals", "benchmark", "published", "seven"}
 CLAIMS = {f"claims_{paper}" for paper in ("dcgu", "star", "dap", "ada_vsr", "rdg", "seem", "sdatc")}
@@ -34,9 +32,8 @@ def root(initialised, tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_there_is_a_study_for_every_suite_and_paper():
+def test_there_is_a_study_for_every_paper():
     assert studies.shipped().keys() == {
-        *RELEASED["suites"],
         *PAPERS,
         *PRETRAINED,
         *CLAIMS,
@@ -45,7 +42,6 @@ def test_there_is_a_study_for_every_suite_and_paper():
         "lite_video_v2",
         "own_method",
         "shipped",
-        "small_systems",
         studies.STARTER,
         studies.SYSTEMS,
     }
@@ -71,19 +67,7 @@ def test_every_study_has_a_graph(root, name):
 
 
 @pytest.mark.slow
-def test_the_small_studies_are_the_released_params():
-    merged = creation.params_of(RELEASED["suites"])
-    tree = yaml.safe_load(merged.text)
-    assert not merged.kept and tree.pop("version") == params.VERSION and tree.pop("externals") == {}
-    assert tree.pop("claims") == {}
-    for each in (tree, RELEASED, tree["tests"], RELEASED["tests"]):
-        each["degradations"].sort()
-    assert tree.pop("cells") == "named"
-    assert tree == {key: value for key, value in RELEASED.items() if key not in params.FILES}
-
-
-@pytest.mark.slow
-def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
+def test_the_shipped_params_have_every_system():
     loaded = params.load(checkout.SHIPPED / "params.yaml")
     assert costs.stages(loaded) <= 350
     methods = {each.method for each in loaded.tested.values()}
@@ -95,7 +79,6 @@ def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
         if each.prior in loaded.priors
     }
     assert consumed >= {("seem_lite", "sam2"), ("cascade", "raft")}
-    assert not creation.params_of([studies.SYSTEMS, "small_systems", *RELEASED["suites"]]).kept
 
 
 @pytest.mark.slow
@@ -107,15 +90,15 @@ def test_adding_keeps_every_line_and_can_be_repeated(vsr, root):
         .replace("\nbaselines:", "# mine, größer\nbaselines:")
     )
     path.write_bytes(text.replace("\n", "\r\n").encode("utf-8-sig"))
-    done = vsr("add", "guided", "space_time")
+    done = vsr("add", "systems", "claims_rdg")
     assert (
-        "Added the studies guided, space_time to params.yaml" in done.out
+        "Added the studies systems, claims_rdg to params.yaml" in done.out
         and "defines it otherwise: corpora.parallax." in done.out
     )
     loaded, after = params.load(), path.read_bytes()
     assert (
         loaded.corpora["parallax"].seed == 7
-        and {"seem_edvr_bi", "ada_vsr_meta"} <= loaded.experiments.keys()
+        and {"basicvsr_muon", "rdg_full_1"} <= loaded.experiments.keys()
     )
     assert after.count(b"\n") == after.count(b"\r\n")
     lines = iter(path.read_text(encoding="utf-8-sig").splitlines())
@@ -125,7 +108,9 @@ def test_adding_keeps_every_line_and_can_be_repeated(vsr, root):
         if "{}" not in line and "degradations: [" not in line
     )
     assert all(line.partition("#")[2] in path.read_text() for line in text.splitlines())
-    assert "already has the study guided" in vsr("add", "guided").out and path.read_bytes() == after
+    assert (
+        "already has the study systems" in vsr("add", "systems").out and path.read_bytes() == after
+    )
 
 
 @pytest.mark.parametrize(
@@ -151,11 +136,11 @@ def test_any_layout_is_extended(text):
 
 
 def test_a_study_that_does_not_fit_changes_nothing(vsr, root):
-    before = (root / "params.yaml").read_text().replace("bicubic: {method", "dap_bi: {method")
-    (root / "params.yaml").write_text(before.replace("[bicubic, ", "[dap_bi, "))
+    before = (root / "params.yaml").read_text().replace("bicubic: {method", "rdg_full_1: {method")
+    (root / "params.yaml").write_text(before.replace("[bicubic, ", "[rdg_full_1, "))
     before = (root / "params.yaml").read_bytes()
-    assert "'dap_bi' is in both experiments and baselines" in error(vsr("add", "online"))
-    assert "did you mean 'seem'?" in error(vsr("add", "guided", "seeem"))
+    assert "'rdg_full_1' is in both experiments and baselines" in error(vsr("add", "claims_rdg"))
+    assert "did you mean 'seem'?" in error(vsr("add", "lite", "seeem"))
     assert (root / "params.yaml").read_bytes() == before
 
 
@@ -164,31 +149,22 @@ def test_a_study_that_does_not_fit_changes_nothing(vsr, root):
 @pytest.mark.parametrize(
     ("words", "study", "said"),
     [
-        (["edvr_l_bi"], "fidelity", "Methods to train and test: edvr_l_bi."),
+        (["rdg_full_1"], "claims_rdg", "Methods to train and test: rdg_full_1."),
+        (["--suite", "lite"], "lite", "lite_blind_1, lite_blind_2, lite_clean_1"),
         (
-            ["--suite", "online"],
-            "online",
-            "Methods to train and test: basicvsr_bi, dap_bi, safmn_bi.",
-        ),
-        (
-            ["degrade@parallax-bi_x8"],
-            "arbitrary_scale",
+            ["degrade@everyday-everyday_x4"],
+            "lite",
             "3 stages to run: 1 code, 1 ingest, 1 degrade.",
         ),
     ],
 )
-def test_a_released_name_adds_its_study(vsr, root, words, study, said):
+def test_a_name_of_a_shipped_study_adds_that_study(vsr, root, words, study, said):
     done = vsr("repro", "--dry", *words)
     assert (
         done.code == 0
         and f"Added the study {study} to params.yaml" in done.out
         and said in done.out
     )
-
-
-def test_every_released_name_has_a_study():
-    for key in ("experiments", "baselines", "starts", "masks", "flows", "degradations"):
-        assert all(studies.providing([name]) for name in RELEASED[key]), key
 
 
 def test_a_study_that_needs_footage_is_only_named(vsr, root):
@@ -205,13 +181,6 @@ def test_the_list_says_needs_and_costs(vsr):
         and "reds in datasets/REDS" in shown
         and "sam_vit_h" in shown
     )
-
-
-def test_the_toy_studies_work_but_are_not_offered(vsr, root):
-    assert {*RELEASED["suites"], "small_systems"} == studies.UNLISTED
-    assert studies.listed().keys() == studies.shipped().keys() - studies.UNLISTED
-    assert studies.named("online").name == "online"
-    assert "online" not in error(vsr("add", "onlin")).partition("'onlin'")[2]
 
 
 @pytest.mark.parametrize(

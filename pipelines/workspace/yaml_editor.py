@@ -1,22 +1,31 @@
-"""Edits YAML text in place and preserves everything else, including comments and layout.
+"""Edits YAML texts and keeps their comments and anchors.
 
-ruamel.yaml also preserves comments, but it reformats every multi-line entry, which would bury the
-actual change in the diff.
+Values are changed by ruamel.yaml's round trip. Only `with_entry` inserts text as it is given,
+because the round trip joins an entry that is wrapped over several lines: those of the shipped
+studies would become lines of up to 663 characters.
 """
 
 from __future__ import annotations
 
+import difflib
+import io
 import math
 import re
 import tempfile
 import textwrap
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
 import yaml
+from ruamel.yaml import YAML
+from ruamel.yaml.comments import CommentedMap, CommentedSeq
+from ruamel.yaml.constructor import RoundTripConstructor
+from ruamel.yaml.mergevalue import MergeValue
+from ruamel.yaml.representer import RoundTripRepresenter
+from ruamel.yaml.scalarfloat import ScalarFloat
 
 from pipelines import params
 from pipelines.params.inheritance import DEFAULTS
@@ -27,106 +36,76 @@ from pipelines.support.errors import VSRError
 Keys = Sequence[str]
 """The path of keys to a value; empty for the whole file."""
 
-_MERGE = "tag:yaml.org,2002:merge"
-_INTEGER = re.compile(r"[-+]?\d+")
 _NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
-"""Numbers as DVC reads them (YAML 1.2). PyYAML reads 1e-3 as a string and 023 as octal."""
-
-
-def with_entry(text: str, keys: Keys, entry: str) -> str:
-    """Return the YAML text with `entry` appended to the mapping at `keys`.
-
-    `entry` is unindented `key: value` text of one or more lines. A missing top-level mapping is
-    added, since params.yaml may leave out its empty sections.
-
-    Raises:
-        VSRError: the mapping is written in a way that cannot be extended.
-    """
-    text = _with_section(text, keys, "{}")
-    key, node = _at(text, keys)
-    new = _parse(entry)
-    if isinstance(node, yaml.MappingNode) and not node.flow_style:
-        edited = _below(text, _end(text, node), node.value[0][0].start_mark.column, entry)
-    elif isinstance(node, yaml.MappingNode) and node.value:
-        end = _end(text, node.value[-1][1])
-        edited = f"{text[:end]}, {flow(new)[1:-1]}{text[end:]}"
-    elif node.value:  # an alias
-        edited = _replace_node(text, node, flow(_value(_parse(text), keys) | new))
-    else:  # `{}`, whose comment stays in its column
-        start, end = node.start_mark.index, node.end_mark.index
-        rest = text[end : _line_end(text, end)]
-        head = (
-            text[:start] + " " * (end - start) + rest if rest.strip() else text[:start].rstrip(" ")
-        )
-        edited = _below(head + text[end + len(rest) :], len(head), key.start_mark.column + 2, entry)
-    return _check_edit(text, edited, keys, new)
-
-
-def _with_section(text: str, keys: Keys, empty: str) -> str:
-    """Append the top-level key `keys` with the value `empty`, if the text lacks it."""
-    if len(keys) != 1 or keys[0] in _parse(text):
-        return text
-    return f"{text.rstrip()}\n\n{keys[0]}: {empty}\n"
-
-
-def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
-    """Return the YAML text with `items` appended to the list at `keys`, except those already in it.
-
-    Raises:
-        VSRError: the list is written in a way that cannot be extended.
-    """
-    if items:
-        text = _with_section(text, keys, "[]")
-    _, node = _at(text, keys)
-    existing = _value(_parse(text), keys)
-    new = [item for item in items if item not in existing]
-    if not new:
-        return text
-    if not isinstance(node, yaml.SequenceNode) or not node.value:
-        edited = _replace_node(text, node, flow([*existing, *new]))
-    elif node.flow_style:
-        end = _end(text, node.value[-1])
-        edited = f"{text[:end]}, {flow(new)[1:-1]}{text[end:]}"
-    else:
-        column = text.rindex("-", 0, node.value[0].start_mark.index)
-        edited = _below(
-            text,
-            _end(text, node),
-            column - text.rfind("\n", 0, column) - 1,
-            yaml.safe_dump(new).rstrip(),
-        )
-    return _check_edit(text, edited, keys, new)
+"""Numbers as DVC reads them (YAML 1.2). PyYAML reads 1e-3 as a string."""
+_FLOAT = "tag:yaml.org,2002:float"
+_COMMENT = re.compile(r"(?:^|(?<=\s))#.*\S", re.MULTILINE)
 
 
 def values_of(text: str) -> Any:
-    """Parse a YAML text, expanding aliases into copies so that no list or dict is shared."""
-    return _content(yaml.compose(text, _Composer))
+    """Parse a YAML text as DVC does, with a copy for each alias, so that no list or dict is shared."""
+    return _unshared(YAML(typ="safe").load(text))
 
 
 def with_values(text: str, values: Mapping[str, Any]) -> str:
     """Edit a YAML text as little as possible so that it parses (`values_of`) to `values`.
 
     A changed alias of a mapping becomes `{<<: *anchor, key: value}`. If an anchor's value changes,
-    its aliases are replaced by their old value.
+    its aliases keep the old one. Blocks are indented by two spaces, as in the shipped files.
 
     Raises:
         VSRError: the text is written in a way that cannot be edited.
     """
-    revision = _Revision(text)
-    revision.change(yaml.compose(text, _Composer), values)
-    edited = revision.text()
-    with suppress(yaml.YAMLError):
-        if _same(values_of(edited), values):
-            return edited
-    raise VSRError("the value cannot be set as the file is written: edit the file instead.")
+    text = text.removeprefix("\ufeff")
+    # ruamel.yaml misplaces the comment after an anchor; `_in_layout_of` puts it back.
+    document = load(re.sub(r"(: &\S+) +#.*", r"\1", text))
+    document = _revised(document, values_of(text), values, anchored={})
+    edited = _in_layout_of(text, dump(document))
+    if not _same(values_of(edited), values):
+        raise VSRError("the value cannot be set as the file is written: edit the file instead.")
+    return edited
+
+
+def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
+    """Append `items` to the list at `keys`, except those already in it. Raises like `with_values`."""
+    values = values_of(text)
+    parent = _value(values, keys[:-1])
+    existing = parent.get(keys[-1], [])
+    new = [item for item in items if item not in existing]
+    parent[keys[-1]] = [*existing, *new]
+    return with_values(text, values) if new else text
+
+
+def with_entry(text: str, keys: Keys, entry: str) -> str:
+    """Append `entry`, unindented `key: value` text of one or more lines, to the mapping at `keys`.
+
+    A missing top-level mapping is added, since params.yaml may leave out its empty sections.
+    Raises like `with_values`.
+    """
+    key, node = _entry_nodes(text, keys)
+    if key is None and len(keys) == 1:
+        return f"{text.rstrip()}\n\n{keys[0]}:\n{textwrap.indent(entry, '  ')}\n"
+    lines = text.splitlines()
+    if isinstance(node, yaml.MappingNode) and node.start_mark.index > key.start_mark.index:
+        row, start, end = node.start_mark.line, node.start_mark.column, node.end_mark.column
+        is_empty = lines[row][start:end] == "{}"
+        if is_empty:  # its comment stays in its column
+            lines[row] = f"{lines[row][:start]}  {lines[row][end:]}".rstrip()
+        if is_empty or not node.flow_style:
+            column = key.start_mark.column + 2 if is_empty else node.value[0][0].start_mark.column
+            lines.insert(_end_line(lines, key, node), textwrap.indent(entry, " " * column))
+            return "\n".join([*lines, ""])
+    values = values_of(text)  # lines cannot be added to `{a: 1}` or to an alias
+    parent = _value(values, keys[:-1])
+    parent[keys[-1]] = (parent.get(keys[-1]) or {}) | values_of(entry)
+    return with_values(text, values)
 
 
 def entry_of(text: str, keys: Keys) -> str:
     """Extract the block-mapping entry at `keys` from a YAML text, dedented, with its comments."""
-    key, node = _at(text, keys)
-    return textwrap.dedent(
-        text[key.start_mark.index - key.start_mark.column : _line_end(text, _end(text, node))]
-    )
+    key, node = _entry_nodes(text, keys)
+    lines = text.splitlines()
+    return textwrap.dedent("\n".join(lines[key.start_mark.line : _end_line(lines, key, node)]))
 
 
 def flow(value: object) -> str:
@@ -139,6 +118,135 @@ def flow(value: object) -> str:
         width=math.inf,
         allow_unicode=True,
     ).strip()
+
+
+def load(text: str) -> CommentedMap:
+    """Parse a valid YAML text into a mapping that remembers its comments and anchors."""
+    document = _round_trip().load(text)
+    for part in parts(document):
+        part.anchor.always_dump = part.anchor.value is not None  # also one that has no alias
+        if isinstance(part, CommentedMap):
+            # Otherwise ruamel.yaml 0.19 cannot delete a key of a mapping that another one merges.
+            part._ref.clear()
+    return document
+
+
+def dump(document: CommentedMap) -> str:
+    """Serialise a document from `load` as YAML, with its comments and anchors."""
+    stream = io.StringIO()
+    _round_trip().dump(document, stream)
+    return stream.getvalue()
+
+
+def inline(value: object) -> Any:
+    """Convert a plain value to a document node that is written on one line."""
+    return _round_trip().load(flow([value]))[0]
+
+
+def parts(node: Any) -> Iterator[Any]:
+    """Yield every mapping and list in a document, including those merged with `<<`.
+
+    A node with aliases is yielded once per occurrence.
+    """
+    if isinstance(node, (CommentedMap, CommentedSeq)):
+        yield node
+        for child in (
+            [*node.merge, *node.values()] if isinstance(node, CommentedMap) else list(node)
+        ):
+            yield from parts(child)
+
+
+def own(mapping: CommentedMap) -> list[str]:
+    """The keys that are written in a mapping itself and do not come from `<<`."""
+    return [key for key, _ in mapping.non_merged_items()]
+
+
+def has(mapping: CommentedMap, key: str) -> bool:
+    """Whether a mapping has a key, directly or through `<<`.
+
+    Unlike `in`, this sees keys that were added to a merged mapping after loading.
+    """
+    return key in mapping or any(has(merged, key) for merged in mapping.merge)
+
+
+def replace(mapping: CommentedMap, old: str, new: str, value: object) -> None:
+    """Replace the key `old` with `new: value`, keeping the entry's position and comments."""
+    items = list(mapping.non_merged_items())
+    comments = dict(mapping.ca.items)
+    for key, _ in items:
+        del mapping[key]
+    for key, kept in items:
+        name = new if key == old else key
+        if name in mapping:  # a merged key of that name would decide the position
+            del mapping[name]
+        mapping[name] = value if key == old else kept
+        if key in comments:
+            mapping.ca.items[name] = comments[key]
+
+
+def comments(text: str) -> list[str]:
+    """List the `#` comments in a YAML text."""
+    return _COMMENT.findall(text)
+
+
+def with_shipped(text: str, shipped: str) -> str:
+    """Add to a recipe file's text the degradations, methods and profiles that only `shipped` has.
+
+    Existing entries keep their values.
+    """
+    if _has_all(text, shipped):
+        return text
+    ours, theirs = load(text), load(shipped)
+    anchors = {part.anchor.value for part in parts(ours)} - {None}
+    for part in parts(theirs):
+        while part.anchor.value in anchors:
+            part.yaml_set_anchor(f"shipped_{part.anchor.value}", always_dump=True)
+    # Methods can share a mapping of profiles; adding a profile to one must not affect the others.
+    own_profiles = {
+        name: set(entry) for name, entry in ours.items() if isinstance(entry, CommentedMap)
+    }
+    changed = False
+    for name, entry in theirs.items():
+        if name not in ours:
+            _adopt(ours, theirs, name)
+            changed = True
+        elif name in own_profiles and (
+            lacking := [profile for profile in entry if profile not in own_profiles[name]]
+        ):
+            # ruamel.yaml forgets anchors such as `&id001`, which programs write.
+            if ours[name].anchor.value or sum(other is ours[name] for other in ours.values()) > 1:
+                ours[name] = _extension(ours[name])
+            for profile in lacking:
+                _adopt(ours[name], entry, profile)
+            changed = True
+    return dump(ours) if changed else text
+
+
+def _has_all(text: str, shipped: str) -> bool:
+    """Whether `text` surely has all names and profiles of `shipped`. This is quick, unlike `load`."""
+    try:
+        ours, theirs = (yaml.load(each, yaml.CSafeLoader) for each in (text, shipped))
+        return theirs.keys() <= ours.keys() and all(
+            entry.keys() <= ours[name].keys()
+            for name, entry in theirs.items()
+            if isinstance(entry, dict)
+        )
+    except (yaml.YAMLError, AttributeError):  # ruamel.yaml accepts more, or names the fault
+        return False
+
+
+def _extension(mapping: CommentedMap) -> CommentedMap:
+    """A shallow copy of a mapping with its comments, which can be extended without its aliases."""
+    copy = CommentedMap()
+    for key in mapping:
+        _adopt(copy, mapping, key)
+    return copy
+
+
+def _adopt(mapping: CommentedMap, source: CommentedMap, key: str) -> None:
+    mapping[key] = source[key]
+    if key in source.ca.items:
+        mapping.ca.items[key] = source.ca.items[key]
 
 
 def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
@@ -206,162 +314,152 @@ class _Dumper(yaml.SafeDumper):
 _Dumper.add_representer(str, _Dumper.represent_text)
 
 
-class _Composer(yaml.SafeLoader):
-    """A YAML loader whose nodes record anchors and the positions of aliases.
+class _Constructor(RoundTripConstructor):
+    """Remembers how a number is written: a checksum such as `1234e567` would become `.inf`."""
 
-    Every node gets an `anchor` attribute. An alias becomes a node of its own, located where the
-    alias is written, whose `target` is the anchored node.
+    def construct_number(self, node: Any) -> Any:
+        number = ScalarFloat(self.construct_yaml_float(node), anchor=node.anchor)
+        number.written = node.value
+        return number
+
+
+class _Representer(RoundTripRepresenter):
+    """Writes numbers as they were written, and None as `null`. DVC uses the base class."""
+
+    def represent_number(self, number: Any) -> Any:
+        return self.represent_scalar(_FLOAT, number.written, anchor=number.yaml_anchor(any=True))
+
+
+_Constructor.add_constructor(_FLOAT, _Constructor.construct_number)
+_Representer.add_representer(ScalarFloat, _Representer.represent_number)
+_Representer.add_representer(
+    type(None), lambda to, _: to.represent_scalar("tag:yaml.org,2002:null", "null")
+)
+
+
+def _round_trip() -> YAML:
+    parser = YAML()
+    parser.Constructor = _Constructor
+    parser.Representer = _Representer
+    parser.preserve_quotes = True
+    parser.width = 1000
+    # Without the braces, the anchor in `[&full {steps: 10}, *full]` would name the key.
+    parser.brace_single_entry_mapping_in_flow_sequence = True
+    parser.indent(mapping=2, sequence=4, offset=2)
+    return parser
+
+
+def _revised(node: Any, old: Any, new: Any, anchored: dict[int, tuple[Any, Any]]) -> Any:
+    """Give a node of a document the value `new` instead of `old`, and return it or its replacement.
+
+    `anchored` has each list and mapping that was revised before, with its new value, by its id.
+    One that comes up again is an alias, and must not be changed a second time.
     """
-
-    def compose_node(self, parent: Any, index: Any) -> Any:
-        event: Any = self.peek_event()
-        node: Any = super().compose_node(parent, index)
-        if not isinstance(event, yaml.AliasEvent):
-            node.anchor = event.anchor
-            return node
-        marks: Any = event.start_mark, event.end_mark
-        alias: Any = yaml.ScalarNode("alias", f"*{event.anchor}", *marks)
-        alias.anchor = None
-        alias.target = node
-        return alias
-
-
-class _Revision:
-    """Collects the text replacements that give YAML nodes new values.
-
-    Nodes must be changed in the order in which they appear in the text.
-    """
-
-    def __init__(self, text: str) -> None:
-        self._text = text
-        self._replacements: list[tuple[int, int, str]] = []
-        # The new values of the anchors that are still in the text.
-        self._anchored: dict[yaml.Node, Any] = {}
-
-    def text(self) -> str:
-        """The text with all collected replacements applied."""
-        parts = []
-        position = 0
-        for start, end, new in sorted(self._replacements, key=lambda replacement: replacement[:2]):
-            parts += [self._text[position:start], new]
-            position = end
-        return "".join(parts) + self._text[position:]
-
-    def change(self, node: Any, new: Any) -> None:
-        """Set a node to `new` by editing its children if possible, else by rewriting it inline."""
-        if node.tag == "alias":
-            done = self._change_alias(node, new)
-        elif isinstance(node, yaml.MappingNode):
-            done = isinstance(new, dict) and self._change_mapping(node, new)
-        elif isinstance(node, yaml.SequenceNode):
-            done = isinstance(new, list) and len(new) == len(node.value)
-            for item, value in zip(node.value, new, strict=True) if done else ():
-                self.change(item, value)
-        else:
-            done = _same(_content(node), new)
-        if not done:
-            self._replace(node, flow([new])[1:-1])
-        if node.anchor:
-            self._anchored[node] = new
-
-    def _change_alias(self, node: Any, new: Any) -> bool:
-        if node.target not in self._anchored:
-            return False
-        shared = self._anchored[node.target]
-        if _same(shared, new):
-            return True
-        if not (isinstance(shared, dict) and isinstance(new, dict) and shared.keys() <= new.keys()):
-            return False
-        self._replace(node, f"{{<<: {node.value}, {flow(_differences(new, shared))[1:]}")
-        return True
-
-    def _change_mapping(self, node: Any, new: dict[Any, Any]) -> bool:
-        merged: dict[Any, Any] = {}
-        for source in _merged_nodes(node):
-            if source.tag == "alias" and not isinstance(self._anchored.get(source.target), dict):
-                return False
-            merged = (
-                self._anchored[source.target] if source.tag == "alias" else _content(source)
-            ) | merged
-        own = {_content(key): (key, value) for key, value in node.value if key.tag != _MERGE}
-        removed = [pair for name, pair in own.items() if name not in new]
-        added = {
-            name: value for name, value in _differences(new, merged).items() if name not in own
-        }
-        if merged.keys() - new.keys() or (added and not node.value):
-            return False
-        if removed and (
-            node.flow_style or not new or any(self._indentation(key).strip() for key, _ in removed)
-        ):
-            return False
-        for key, value in node.value:
-            if key.tag == _MERGE:
-                for source in _sources(value):
-                    if source.tag != "alias":
-                        self.change(source, _content(source))
-            elif _content(key) in new:
-                self.change(value, new[_content(key)])
+    if id(node) in anchored:
+        return _revised_alias(*anchored[id(node)], new)
+    if isinstance(node, CommentedSeq) and isinstance(new, list) and 0 < len(old) <= len(new):
+        for index, item in enumerate(list(node)):
+            node[index] = _revised(item, old[index], new[index], anchored)
+        node.extend(inline(item) for item in new[len(old) :])
+    elif isinstance(node, CommentedMap) and isinstance(new, dict) and old and new:
+        inherited = _inherited(node, anchored)
+        if inherited.keys() - new.keys():
+            return inline(new)
+        for key in own(node):
+            if key in new:
+                node[key] = _revised(node[key], old[key], new[key], anchored)
             else:
-                start = key.start_mark.index - key.start_mark.column
-                self._replacements.append(
-                    (max(start - 1, 0), _line_end(self._text, _end(self._text, value)), "")
-                )
-        if added:
-            self._append(node, added)
-        return True
-
-    def _append(self, mapping: Any, entries: dict[Any, Any]) -> None:
-        end = _end(self._text, mapping.value[-1][1])
-        if mapping.flow_style:
-            new = f", {flow(entries)[1:-1]}"
-        else:
-            end = _line_end(self._text, end)
-            indentation = " " * mapping.value[0][0].start_mark.column
-            new = "".join(
-                f"\n{indentation}{flow({name: value})[1:-1]}" for name, value in entries.items()
-            )
-        self._replacements.append((end, end, new))
-
-    def _replace(self, node: Any, new: str) -> None:
-        start = node.start_mark.index
-        if node.anchor:
-            new = f"&{node.anchor} {new}"
-        elif start == node.end_mark.index or self._text.startswith("- ", start):
-            # An empty value starts right after its colon, and a list may start in its key's column.
-            new = f" {new}"
-        self._replacements.append((start, _end(self._text, node), new))
-
-    def _indentation(self, node: Any) -> str:
-        return self._text[node.start_mark.index - node.start_mark.column : node.start_mark.index]
+                del node[key]
+        for key, value in _differences(new, inherited).items():
+            if key not in own(node):
+                node[key] = inline(value)
+    else:
+        return node if _same(old, new) else inline(new)
+    anchored[id(node)] = node, new
+    return node
 
 
-def _content(node: Any) -> Any:
-    """Convert a node from `_Composer` to a Python value, resolving aliases and `<<` merges."""
-    if node.tag == "alias":
-        return _content(node.target)
-    if isinstance(node, yaml.SequenceNode):
-        return [_content(item) for item in node.value]
-    if isinstance(node, yaml.MappingNode):
-        merged = {}
-        for source in reversed(_merged_nodes(node)):
-            merged.update(_content(source))
-        return merged | {
-            _content(key): _content(value) for key, value in node.value if key.tag != _MERGE
-        }
-    if node.style is None and _NUMBER.fullmatch(node.value):
-        return int(node.value) if _INTEGER.fullmatch(node.value) else float(node.value)
-    return yaml.constructor.SafeConstructor().construct_object(node)
+def _revised_alias(target: Any, shared: Any, new: Any) -> Any:
+    """The node that gives the value `new` to an alias of `target`, whose value is `shared`."""
+    if _same(shared, new):
+        return target
+    if not (isinstance(shared, dict) and isinstance(new, dict) and shared.keys() <= new.keys()):
+        return inline(new)
+    merge = MergeValue()
+    merge.append(target)
+    merge.merge_pos = 0
+    extension = inline(_differences(new, shared))
+    extension.add_yaml_merge(merge)
+    return extension
 
 
-def _merged_nodes(mapping: Any) -> list[Any]:
-    """The nodes that a mapping merges with `<<`. If several have a key, the first one wins."""
-    return [
-        source for key, value in mapping.value if key.tag == _MERGE for source in _sources(value)
-    ]
+def _inherited(mapping: CommentedMap, anchored: dict[int, tuple[Any, Any]]) -> dict[Any, Any]:
+    """The values that a mapping gets through `<<`. If several sources have a key, the first wins."""
+    inherited: dict[Any, Any] = {}
+    for source in mapping.merge:
+        if id(source) not in anchored:  # it is written here
+            values = values_of(dump(source))
+            _revised(source, values, values, anchored)
+        inherited = anchored[id(source)][1] | inherited
+    return inherited
 
 
-def _sources(merged: Any) -> list[Any]:
-    return merged.value if isinstance(merged, yaml.SequenceNode) else [merged]
+def _in_layout_of(original: str, dumped: str) -> str:
+    """Give the round trip of a text the comment lines and the wrapped entries of the `original`.
+
+    ruamel.yaml attaches a comment line to the value above it. The heading of a section would
+    vanish with the last entry of the section before, or stand above a new last entry.
+    """
+    old = original.splitlines()
+    new = [line for line in dumped.splitlines() if not _is_spacing(line)]
+    old_words, new_words = list(map(_words, old)), list(map(_words, new))
+    matcher = difflib.SequenceMatcher(None, old_words, new_words, autojunk=False)
+    lines: list[str] = []
+    for kind, old_start, old_end, new_start, new_end in matcher.get_opcodes():
+        before, after = old[old_start:old_end], new[new_start:new_end]
+        if kind == "equal":
+            lines += map(_as_written, before, after)
+            continue
+        content = [line for line in before if not _is_spacing(line)]
+        is_rewrapped = sum(old_words[old_start:old_end], ()) == sum(
+            new_words[new_start:new_end], ()
+        )
+        if is_rewrapped and _indent(content) == _indent(after):
+            lines += before
+            continue
+        above = list(takewhile(_is_spacing, before)) if content else []
+        below = [line for line in before[len(above) :] if _is_spacing(line)]
+        lines += [*above, *after, *below]
+        if after:  # a comment outlives the value that it stood beside
+            kept = comments("\n".join([*above, *after, *below]))
+            lines += [each for each in comments("\n".join(content)) if each not in kept]
+    return "\n".join([*lines, ""])
+
+
+def _as_written(original: str, dumped: str) -> str:
+    """An unchanged line as it was written, with the indentation of the round trip."""
+    return " " * _indent([dumped]) + original.lstrip()
+
+
+def _words(line: str) -> tuple[str, ...]:
+    """The words of a line without its comment. The round trip spells an empty value `null`."""
+    quoted_or_comment = r"""("[^"]*"|'[^']*')|(?:^|\s)#.*"""
+    return tuple(re.sub(quoted_or_comment, r"\1", line).rstrip().removesuffix(" null").split())
+
+
+def _is_spacing(line: str) -> bool:
+    """Whether a line is empty or holds only a comment."""
+    return line.lstrip()[:1] in ("", "#")
+
+
+def _indent(lines: list[str]) -> int:
+    return len(lines[0]) - len(lines[0].lstrip()) if lines else 0
+
+
+def _unshared(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _unshared(item) for key, item in value.items()}
+    return [_unshared(item) for item in value] if isinstance(value, list) else value
 
 
 def _same(first: Any, second: Any) -> bool:
@@ -382,71 +480,33 @@ def _differences(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
 @lru_cache(maxsize=4)  # merging a study looks up each of its entries
 def _nodes(text: str) -> Any:
     """The root node of a YAML text. It is shared, so callers must not change it."""
-    return yaml.compose(text, _Composer)
+    return yaml.compose(text, yaml.CSafeLoader)
 
 
-def _at(text: str, keys: Keys) -> tuple[Any, Any]:
-    """Find the entry at a path of keys in a YAML text, and return its key node and value node."""
+def _entry_nodes(text: str, keys: Keys) -> tuple[Any, Any]:
+    """The nodes of the key and the value at `keys`, or two Nones if the text does not spell it out.
+
+    The value of an alias is the node of its anchor, which stands before the key.
+    """
     key, node = None, _nodes(text)
     for name in keys:
-        pairs = node.value if isinstance(node, yaml.MappingNode) else []
-        matches = [pair for pair in pairs if pair[0].value == name]
-        if not matches:
-            raise _not_editable(keys)
-        key, node = matches[0]
+        is_alias = key is not None and node.start_mark.index < key.start_mark.index
+        pairs = node.value if isinstance(node, yaml.MappingNode) and not is_alias else []
+        key, node = next((pair for pair in pairs if pair[0].value == name), (None, None))
     return key, node
+
+
+def _end_line(lines: list[str], key: Any, node: Any) -> int:
+    """The index of the line after an entry. The parser lets a block end where the next begins."""
+    mark = node.end_mark
+    ends_within_line = mark.line < len(lines) and lines[mark.line][: mark.column].strip()
+    end = max(mark.line + bool(ends_within_line), key.start_mark.line + 1)
+    while _is_spacing(lines[end - 1]):
+        end -= 1
+    return int(end)
 
 
 def _value(tree: Any, keys: Keys) -> Any:
     for key in keys:
         tree = tree[key]
     return tree
-
-
-def _end(text: str, node: Any) -> int:
-    """The index in `text` at which a node ends.
-
-    PyYAML's own end mark of a block is the start of the next node.
-    """
-    if isinstance(node, yaml.ScalarNode) or node.flow_style:
-        return len(text[: node.end_mark.index].rstrip())
-    last = node.value[-1]
-    return _end(text, last[1] if isinstance(node, yaml.MappingNode) else last)
-
-
-def _line_end(text: str, index: int) -> int:
-    return (text + "\n").index("\n", index)
-
-
-def _below(text: str, index: int, column: int, lines: str) -> str:
-    """Insert `lines`, indented to `column`, below the line that contains the character `index`."""
-    end = _line_end(text, index)
-    return f"{text[:end]}\n{textwrap.indent(lines, ' ' * column)}{text[end:] or chr(10)}"
-
-
-def _replace_node(text: str, node: Any, new: str) -> str:
-    return text[: node.start_mark.index] + new + text[node.end_mark.index :]
-
-
-def _check_edit(text: str, edited: str, keys: Keys, new: Any) -> str:
-    """Return `edited` if its value at `keys` is that of `text` plus `new`; otherwise raise."""
-    wanted = _value(_parse(text), keys)
-    try:
-        if _value(_parse(edited), keys) == (
-            {**(wanted or {}), **new} if isinstance(new, dict) else [*wanted, *new]
-        ):
-            return edited
-    except yaml.YAMLError:
-        pass
-    raise _not_editable(keys)
-
-
-def _not_editable(keys: Keys) -> VSRError:
-    return VSRError(
-        f"params.yaml: {'.'.join(keys)!r} cannot be extended as it is written: "
-        "write it out without anchors and aliases."
-    )
-
-
-def _parse(text: str) -> Any:
-    return yaml.load(text, yaml.CSafeLoader)

@@ -12,8 +12,8 @@ from ruamel.yaml.comments import CommentedMap
 from pipelines import params
 from pipelines.params.references import IN_STEP, NO_PRIOR
 from pipelines.support.errors import VSRError
-from pipelines.tools.migration import documents
-from pipelines.tools.migration.documents import inline, replace
+from pipelines.workspace import yaml_editor
+from pipelines.workspace.yaml_editor import inline, replace
 
 PARAMS = Path("params.yaml")
 
@@ -59,7 +59,7 @@ def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
     headings = {
         key: lines for lines, key in re.findall(r"^((?:#.*\n|\n)+)(?=(\w+):)", text, re.MULTILINE)
     }
-    document = documents.load(re.sub(r"^(?:#.*\n|\n)+(?=\w+:)", "", text, flags=re.MULTILINE))
+    document = yaml_editor.load(re.sub(r"^(?:#.*\n|\n)+(?=\w+:)", "", text, flags=re.MULTILINE))
     try:
         _trainings(document)
         _options(document["methods"])
@@ -72,17 +72,17 @@ def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
             "and run `vsr migrate` again."
         ) from error
     texts = {
-        file: headings.get(key, "").lstrip() + documents.dump(document.pop(key)).lstrip()
+        file: headings.get(key, "").lstrip() + yaml_editor.dump(document.pop(key)).lstrip()
         for key, file in params.FILES.items()
     }
     rest = re.sub(
         r"^(\w+):",
         lambda key: headings.get(key[1], "\n") + key[0],
-        documents.dump(document),
+        yaml_editor.dump(document),
         flags=re.MULTILINE,
     )
     written = rest + "".join(texts.values())
-    if lost := [comment for comment in documents.comments(text) if comment not in written]:
+    if lost := [comment for comment in yaml_editor.comments(text) if comment not in written]:
         rest += "\n".join(["", "# Comments on keys of version 1 that have moved:", *lost, ""])
     return {PARAMS: rest, **texts}
 
@@ -93,10 +93,10 @@ def _trainings(document: CommentedMap) -> None:
     for training in (
         part
         for each in trainings
-        for part in documents.parts(each)
+        for part in yaml_editor.parts(each)
         if isinstance(part, CommentedMap)
     ):
-        keys = documents.own(training)
+        keys = yaml_editor.own(training)
         if "parts" in keys:
             replace(training, "parts", "groups", training["parts"])
         if "reduction" in keys and "kind" not in keys:
@@ -126,12 +126,12 @@ def _options(methods: CommentedMap) -> None:
     for options in (
         part
         for each in all_options
-        for part in documents.parts(each)
+        for part in yaml_editor.parts(each)
         if isinstance(part, CommentedMap)
     ):
-        if "tbfm" in documents.own(options):
+        if "tbfm" in yaml_editor.own(options):
             replace(options, "tbfm", "range_filter", "similarity" if options["tbfm"] else "none")
-        if "lps" in documents.own(options):
+        if "lps" in yaml_editor.own(options):
             replace(options, "lps", "points", "searched" if options["lps"] else "square")
             if options["points"] == "square":
                 options["range_filter"] = "none"
@@ -173,7 +173,7 @@ def _priors(document: CommentedMap, taken: Collection[str]) -> None:
                 break
         priors[name] = model
         computed.add((name, entry["frames"]))
-        if "model" in documents.own(entry):
+        if "model" in yaml_editor.own(entry):
             replace(entry, "model", "prior", name)
         else:
             entry["prior"] = name
@@ -187,11 +187,11 @@ def _tests(document: CommentedMap) -> None:
         for test in tests["corpora"].values()
     ]
     for test, values in passes:
-        if "window" in documents.own(test):
+        if "window" in yaml_editor.own(test):
             replace(test, "window", "passes", inline(values))
-        elif "overlap" in documents.own(test):
+        elif "overlap" in yaml_editor.own(test):
             test["passes"] = inline(values)
-        if "overlap" in documents.own(test):
+        if "overlap" in yaml_editor.own(test):
             del test["overlap"]
     for each in (*tests["corpora"].values(), *document["suites"].values()):
         _write_out(each, {"metrics": _METRICS})
@@ -210,7 +210,7 @@ def _experiments(document: CommentedMap) -> None:
     for entry in (*experiments.values(), *document["baselines"].values()):
         _write_out(entry, {"prior": NO_PRIOR})
     for entry in document["guided"].values():
-        if "masks" in documents.own(entry):
+        if "masks" in yaml_editor.own(entry):
             replace(entry, "masks", "prior", document["masks"][entry["masks"]]["prior"])
     for entry in document["any_scale"].values():
         _write_out(entry, {"degradation": IN_STEP, "prior": NO_PRIOR})
@@ -223,7 +223,7 @@ def _experiments(document: CommentedMap) -> None:
 
 def _write_out(mapping: CommentedMap, defaults: Mapping[str, object]) -> None:
     for key, value in defaults.items():
-        if not documents.has(mapping, key):
+        if not yaml_editor.has(mapping, key):
             # Moved to the front: at the end it would follow the comment on the next entry.
             mapping[key] = inline(value) if isinstance(value, (list, dict)) else value
             if not mapping.fa.flow_style():

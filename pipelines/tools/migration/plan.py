@@ -15,7 +15,6 @@ from pipelines.runtime.dvc.lockfile import GRAPH
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import (
-    documents,
     lock1,
     lock2,
     params1,
@@ -82,7 +81,7 @@ def make(root: Path) -> Plan | None:
             for file in params.FILES.values()
         }
     for file in params.FILES.values():
-        texts[file] = documents.with_shipped(texts[file], shipped[file])
+        texts[file] = yaml_editor.with_shipped(texts[file], shipped[file])
     if "version" in tree:
         yaml_editor.check(root, texts)
         texts, lines = recorded.add_back(
@@ -139,7 +138,7 @@ def _additions(root: Path, released: int) -> Plan | None:
     """
     shipped = templates.files(root)
     texts = {
-        file: documents.with_shipped(_text(root / file), shipped[file])
+        file: yaml_editor.with_shipped(_text(root / file), shipped[file])
         for file in params.FILES.values()
     }
     new_stages = (

@@ -17,7 +17,7 @@ from pipelines import params
 from pipelines.graph.stage_name import StageName
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entries
-from pipelines.tools.migration import documents, params1, params2
+from pipelines.tools.migration import params1, params2
 from pipelines.tools.migration.params1 import PARAMS
 from pipelines.workspace import studies, yaml_editor
 
@@ -191,7 +191,9 @@ def _cells(stages: Iterable[str]) -> list[tuple[str, ...]]:
 def _with_entry(text: str, keys: list[str], value: object) -> str:
     if len(keys) == 2 and keys[0] not in params1.MAPS + ("priors",):
         # A profile. Its method may share its mapping of profiles with other methods.
-        return documents.with_shipped(text, f"{keys[0]}:\n  {keys[1]}: {yaml_editor.flow(value)}\n")
+        return yaml_editor.with_shipped(
+            text, f"{keys[0]}:\n  {keys[1]}: {yaml_editor.flow(value)}\n"
+        )
     line = f"{keys[-1]}: {yaml_editor.flow(value)}"
     return (
         yaml_editor.with_entry(text, keys[:-1], line) if keys[:-1] else f"{text.rstrip()}\n{line}\n"
@@ -199,9 +201,9 @@ def _with_entry(text: str, keys: list[str], value: object) -> str:
 
 
 def _with_value(text: str, keys: list[str], value: object) -> str:
-    document = documents.load(text)
-    reduce(lambda part, key: part[key], keys[:-1], document)[keys[-1]] = documents.inline(value)
-    return documents.dump(document)
+    document = yaml_editor.load(text)
+    reduce(lambda part, key: part[key], keys[:-1], document)[keys[-1]] = yaml_editor.inline(value)
+    return yaml_editor.dump(document)
 
 
 def _without_rendered(text: str) -> tuple[str, list[str]]:
@@ -210,7 +212,7 @@ def _without_rendered(text: str) -> tuple[str, list[str]]:
     A corpus that was reset to its version 1 values is such a corpus. Returns the new text of
     params.yaml and the keys of the removed experiments.
     """
-    document = documents.load(text)
+    document = yaml_editor.load(text)
     unrendered = [
         name
         for name, corpus in document["corpora"].items()
@@ -225,6 +227,6 @@ def _without_rendered(text: str) -> tuple[str, list[str]]:
         del document["experiments"][name]
         for suite in (suite for suite in document["suites"].values() if name in suite["methods"]):
             suite["methods"].remove(name)
-    return documents.dump(document) if removed else text, [
+    return yaml_editor.dump(document) if removed else text, [
         f"experiments.{name}" for name in removed
     ]

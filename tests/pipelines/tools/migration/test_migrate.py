@@ -30,7 +30,6 @@ from pipelines.support.errors import VSRError
 from pipelines.tools import migration
 from pipelines.tools.migration import (
     corrections,
-    documents,
     lock_update,
     params1,
     params2,
@@ -122,7 +121,7 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path,
         for file, old in before.items()
         if file.parts[0] in ("data", "results")
     )
-    assert documents.comments((root / PARAMS).read_text()) == documents.comments(
+    assert yaml_editor.comments((root / PARAMS).read_text()) == yaml_editor.comments(
         before[PARAMS].decode()
     )
     assert (root / "networks/own.py").read_bytes() == before[Path("models/own.py")]
@@ -403,7 +402,7 @@ def test_shipped_params_of_the_first_release_keep_their_meaning_and_comments(tmp
     files = plan.make(root).files
     assert all(
         comment in "".join(files[str(file)] for file in FILES)
-        for comment in documents.comments(text)
+        for comment in yaml_editor.comments(text)
     )
     assert list(loaded.experiments) == [*old["experiments"], *old["guided"], *old["any_scale"]]
     assert (
@@ -444,7 +443,7 @@ def test_shipped_params_of_the_first_release_keep_their_meaning_and_comments(tmp
 @pytest.mark.parametrize("anchor", ["shared", "id001"])
 def test_methods_that_share_their_profiles_get_their_own_shipped_ones(anchor):
     shipped = (params.ROOT / params.FILES["methods"]).read_text()
-    text = documents.with_shipped(
+    text = yaml_editor.with_shipped(
         f"edvr_m: &{anchor}\n  tiny: {{}}\nseem_edvr: *{anchor}\n", shipped
     )
     wanted = yaml.safe_load(shipped)

@@ -24,8 +24,8 @@ longer: {<<: *base, steps: 5}   # remark
 both:
   <<: [{rate: 2}, *base]
   losses:
-  - kind: l1
-    weight: 1
+    - kind: l1
+      weight: 1
   optimiser: *adam
   text: |
     two
@@ -89,8 +89,8 @@ def test_every_value_can_be_set_and_no_other_changes(value):
     ("keys", "value", "lines"),
     [
         (("longer", "steps"), 5, []),
-        (("longer", "steps"), 5.0, ["longer: {<<: *base, steps: 5.0}   # remark"]),
-        (("longer", "rate"), 0.5, ["longer: {<<: *base, steps: 5, rate: 0.5}   # remark"]),
+        (("longer", "steps"), 5.0, ["longer: {<<: *base, steps: 5.0} # remark"]),
+        (("longer", "rate"), 0.5, ["longer: {<<: *base, steps: 5, rate: 0.5} # remark"]),
         (("same", "rate"), 0.5, ["same: {<<: *base, rate: 0.5}"]),
         (("both", "optimiser", "kind"), "muon", ["  optimiser: {<<: *adam, kind: muon}"]),
         (("both", "losses", 0, "weight"), REMOVED, []),
@@ -100,7 +100,7 @@ def test_every_value_can_be_set_and_no_other_changes(value):
             [
                 "  rate: 0.5",
                 "same: {<<: *base, rate: 0.001}",
-                "longer: {<<: *base, steps: 5, rate: 0.001}   # remark",
+                "longer: {<<: *base, steps: 5, rate: 0.001} # remark",
             ],
         ),
     ],
@@ -132,3 +132,33 @@ def test_values_of_the_shipped_files_can_be_set_and_all_comments_stay(file):
 def test_a_check_sees_the_defaults_of_the_workspace(tmp_path):
     creation.create(tmp_path, creation.params_of(["starter"]).text)
     assert yaml_editor.check(tmp_path, {}).methods == params.load(tmp_path / "params.yaml").methods
+
+
+def test_other_lines_keep_their_wrapping_and_spelling_and_headings_their_place():
+    text = """\
+# first
+a:
+  wrapped: {x: 1,
+            y: 2}
+  kept: 1
+  sha256: 1234e567
+  gone: 1
+
+# second
+b: &unused   # remark
+  x: 1
+
+# third
+c: [x]
+"""
+    values = yaml_editor.values_of(text)
+    del values["a"]["gone"]
+    values["b"]["y"] = 2
+    wanted = text.replace("  gone: 1\n", "").replace("  x: 1\n\n", "  x: 1\n  y: 2\n\n")
+    assert yaml_editor.with_values(text, values) == wanted
+
+
+def test_blocks_get_the_indentation_of_the_shipped_files_and_comments_stay():
+    text = "a:\n    # c\n    x: 1   # d\n    y:\n    - 1\n"
+    edited = yaml_editor.with_values(text, {"a": {"x": 1, "y": [2]}})
+    assert edited == "a:\n    # c\n  x: 1   # d\n  y:\n    - 2\n"

@@ -56,8 +56,10 @@ def submit(
     print(
         f"{name}: {submission.description()}" + ("" if new else " (already submitted)"), flush=True
     )
-    if new and submission.files:
-        print(f"sent with the commit: {', '.join(submission.files)}", flush=True)
+    if new and (edited := [name for name in submission.files if name not in submission.untracked]):
+        print(f"sent with your edits: {', '.join(edited)}", flush=True)
+    if new and submission.untracked:
+        print(f"sent, although untracked: {', '.join(submission.untracked)}", flush=True)
     if new and (secrets := sent.not_forwarded()):
         print(f"not sent, must be set on the cluster: {', '.join(secrets)}", flush=True)
     try:

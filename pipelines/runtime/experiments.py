@@ -69,8 +69,9 @@ def prepare(root: Path, environment: Mapping[str, str]) -> None:
 def add_new_files(root: Path) -> list[str]:
     """Run `git add` on the new files in `_OWN_FILES`, so that queued experiments contain them.
 
-    Git then records each experiment with the code that it ran. Large files, and those that git
-    ignores or cannot add, stay out: `link_paths` links those of networks/ into the copy.
+    Git then records each experiment with the code that it ran. Large files, hidden ones such as
+    `.env`, and those that git ignores or cannot add, stay out: `link_paths` links those of networks/
+    into the copy.
 
     Returns:
         The added paths, relative to the workspace `root`.
@@ -79,7 +80,8 @@ def add_new_files(root: Path) -> list[str]:
     added = []
     for name in (untracked or "").split("\0"):
         file = root / name  # a repository inside this one is listed as a folder
-        if file.is_file() and file.stat().st_size <= _MAX_ADDED_BYTES:
+        is_hidden = "/." in name
+        if file.is_file() and not is_hidden and file.stat().st_size <= _MAX_ADDED_BYTES:
             added.append(name)
     if added and git(root, "--literal-pathspecs", "add", "--", *added) is None:
         raise VSRError(
@@ -93,7 +95,7 @@ def link_paths(root: Path) -> None:
     inside = named_files.find(original(root))
     if (original(root) / checkout.NETWORKS).is_dir():
         inside.append(checkout.NETWORKS)
-    for key, text in _paths(params.load(root / "params.yaml")):
+    for key, text in paths_in(params.load(root / "params.yaml")):
         path = Path(os.path.normpath(text))
         if path.is_absolute() or not path.name or not os.path.exists(original(root) / path):
             continue
@@ -134,7 +136,7 @@ def _mappings(value: object) -> Iterator[object]:
             yield from _mappings(child)
 
 
-def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
+def paths_in(loaded: params.Params) -> Iterator[tuple[str, str]]:
     """Yield (dotted key, value) for each value of params.yaml that may be a relative path."""
     for name, corpus in loaded.corpora.items():
         yield f"corpora.{name}.source", corpus.source

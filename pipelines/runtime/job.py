@@ -1,6 +1,6 @@
 """The script that a submitted job runs on the cluster, as `python job.py`.
 
-Its folder contains job.json, commit.bundle, changes.diff if there are uncommitted edits, and
+Its folder contains job.json, commit.pack, changes.diff if there are uncommitted edits, and
 code.zip if the workspace has no code of its own. It uses only the standard library, since it checks
 out the project itself.
 
@@ -27,6 +27,9 @@ RESULT = "dvc.lock:"
 
 OWN_CODE = "own-code.lock:"
 """The prefix of the line before `RESULT`, which lists the files that the user's code has opened."""
+
+COMMIT = "commit.pack"
+"""Git's objects of the commit and its files, without any earlier commit."""
 
 CODE = "code.zip"
 """The archive of this project's packages, sent if the commit does not contain them."""
@@ -76,16 +79,11 @@ def _check_out(package: Path, root: Path, commit: str) -> None:
     """Check out the commit into `root` atomically, with the edits. Later attempts reuse it."""
     partial = root.with_name(f".{root.name}.partial")
     _call(package, "rm", "-rf", str(partial))
-    partial.parent.mkdir(parents=True, exist_ok=True)
-    _call(
-        package,
-        "git",
-        "clone",
-        "--quiet",
-        "--no-checkout",
-        str(package / "commit.bundle"),
-        str(partial),
-    )
+    partial.mkdir(parents=True)
+    _call(partial, "git", "init", "--quiet")
+    (partial / ".git" / "shallow").write_text(f"{commit}\n")  # git then looks for no parents
+    with (package / COMMIT).open("rb") as objects:
+        subprocess.run(["git", "unpack-objects", "-q"], cwd=partial, stdin=objects, check=True)
     _call(partial, "git", "checkout", "--quiet", "--detach", commit)
     if (package / "changes.diff").is_file():
         _call(

@@ -4,17 +4,20 @@ A submission has a *key*: a hash of the commit, its branch, the uncommitted edit
 the DVC remote. A workspace that is not a checkout also sends the installed code, which then enters
 the key.
 
-The job gets a git bundle of the commit, a diff, and settings without secrets. S3 keys and passwords
-must be in the environment of the cluster, because Ray stores the arguments of a job and shows them
-to everyone who may list jobs.
+The job gets the commit without its history, a diff, and settings without secrets. The diff has the
+edits of tracked files, and the untracked files that the job needs (`storage/sent_files.py`).
+S3 keys and passwords must be in the environment of the cluster, because Ray stores the arguments of
+a job and shows them to everyone who may list jobs.
 """
 
 from __future__ import annotations
 
+import glob
 import hashlib
 import json
 import logging
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -23,12 +26,17 @@ import zipfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
+from pipelines import params
+from pipelines.own_code import observed
+from pipelines.params.inheritance import DEFAULTS
 from pipelines.runtime import branches, job
 from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.dependencies.imports import PACKAGES
-from pipelines.runtime.dvc import sources
+from pipelines.runtime.dvc import lockfile, sources
+from pipelines.runtime.storage import sent_files
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
 
@@ -65,20 +73,19 @@ REMOTE_OPTIONS = ("url", "endpointurl", "region")
 """Options of the DVC remote that are sent with a job."""
 
 
-NEW_FILES = (
-    "models",
-    "pipelines",
-    "stages",
-    "networks",
-    "recipes",
-    "splits",
-    "votes",
-    ".vsr-project",
-    "cells.json",
-    "dvc.lock",
-    "own-code.lock",
+_OF_THE_STUDY = (
+    *map(str, (checkout.PROJECT, checkout.CELLS, lockfile.LOCK, observed.FILE)),
+    *map(str, (DEFAULTS, *params.FILES.values())),
+    "splits/*.json",
+    *(f"{checkout.VOTES}/**/*.{suffix}" for suffix in ("csv", "json", "zip")),
 )
-"""Paths under which untracked files are sent too, unless git ignores them."""
+"""Patterns of the files that the pipeline itself reads. They are sent even if they are untracked."""
+
+_SECRET_OPTION = re.compile(
+    r"^\s*(?!ask_)(secret_access_key|\w*(?:secret|password|passphrase|token|account_key|connection_string))\s*=",
+    re.MULTILINE,
+)
+"""Finds the options of DVC's remotes that hold a secret."""
 
 
 @dataclass(frozen=True)
@@ -88,8 +95,9 @@ class Submission:
     Args:
         root: the local repository.
         commit: the commit to check out.
-        diff: uncommitted edits of tracked files, and the untracked `NEW_FILES`.
+        diff: uncommitted edits of tracked files, and the untracked files that the job needs.
         files: the paths that the diff changes.
+        untracked: those of them that the commit lacks.
         edited: short hash of the edits, empty if there are none. It ignores the lock files,
             which the diff may contain.
         targets, jobs, trial: as for `vsr repro`.
@@ -105,6 +113,7 @@ class Submission:
     commit: str
     diff: bytes
     files: tuple[str, ...]
+    untracked: tuple[str, ...]
     edited: str
     targets: tuple[str, ...]
     jobs: int | None
@@ -163,8 +172,8 @@ def submission(
     variables in `FORWARDED` are sent.
 
     Raises:
-        VSRError: the repository has no commit or no default DVC remote, or an address contains a
-            password.
+        VSRError: the repository has no commit or no default DVC remote, an address or DVC's shared
+            settings contain a password, or the code reads a hidden file that `files` does not name.
     """
     variables = {name: environment[name] for name in FORWARDED if environment.get(name)}
     for name, value in variables.items():
@@ -174,7 +183,7 @@ def submission(
                 "in the environment of the cluster."
             )
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
-    diff, diff_without_lock, files = _edits(root)
+    diff, diff_without_lock, files, untracked = _edits(root)
     edited = hashlib.sha256(diff_without_lock).hexdigest()[:8] if diff_without_lock else ""
     checksums = sorted(root.glob(sources.checksum_file("*").as_posix()))
     return Submission(
@@ -182,6 +191,7 @@ def submission(
         commit,
         diff,
         files,
+        untracked,
         edited,
         tuple(targets),
         jobs,
@@ -200,8 +210,9 @@ def _installed_code(root: Path) -> dict[str, bytes]:
     files: list[Path] = []
     for package in PACKAGES:
         files += (checkout.CODE / package).rglob("*")
+    strays = {checkout.CODE / path for path in sent_files.strays()}
     code = {}
-    for file in sorted(files):
+    for file in sorted(set(files) - strays):
         if file.is_file() and "__pycache__" not in file.parts:
             code[file.relative_to(checkout.CODE).as_posix()] = file.read_bytes()
     return code
@@ -219,7 +230,9 @@ def pack(wanted: Submission) -> Iterator[Path]:
     logging.getLogger("ray._private.runtime_env.packaging").setLevel(logging.ERROR)
     with tempfile.TemporaryDirectory(prefix="vsr-submit-") as folder:
         package = Path(folder)
-        _git(wanted.root, "bundle", "create", "--quiet", str(package / "commit.bundle"), "HEAD")
+        objects = _git(wanted.root, "rev-list", "--objects", "--no-walk", wanted.commit)
+        packed = _git(wanted.root, "pack-objects", "--quiet", "--stdout", stdin=objects)
+        (package / job.COMMIT).write_bytes(packed)
         if wanted.diff:
             (package / "changes.diff").write_bytes(wanted.diff)
         if wanted.code:
@@ -240,57 +253,93 @@ def pack(wanted: Submission) -> Iterator[Path]:
         yield package
 
 
-def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
-    """Return the uncommitted diff, the same diff without the lock files, and the changed paths.
+def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...], tuple[str, ...]]:
+    """Return the uncommitted diff, that diff without the lock files, its paths, and its new paths.
 
     A temporary index is used, so the repository's own index is not touched.
     """
     with tempfile.TemporaryDirectory(prefix="vsr-index-") as folder:
-        index = {"GIT_INDEX_FILE": str(Path(folder) / "index")}
-        _git(root, "read-tree", "HEAD", **index)
-        _git(root, "add", "--update", **index)
-        _git(root, "add", "--", *(name for name in NEW_FILES if (root / name).exists()), **index)
-        for path in named_files.find(root):
-            _add_named_path(root, path, index)
-        for line in _git(root, "ls-files", "--stage", "networks", **index).decode().splitlines():
-            if line.startswith("160000"):  # git's mode for a repository inside another
-                inner = line.partition("\t")[2]
-                raise VSRError(
-                    f"{inner} is a git repository, whose files would not be sent: move {inner}/.git away."
-                )
+        git = partial(_git, root, index=Path(folder) / "index")
+        git("read-tree", "HEAD")
+        git("add", "--update")
+        tracked = _paths(git("ls-files", "-z"))
+        untracked = _paths(git("ls-files", "-z", "--others", "--exclude-standard"))
+        new = sorted(_choose_untracked(root, tracked, untracked))
+        git("update-index", "--add", "-z", "--stdin", stdin=b"".join(bytes(p) + b"\0" for p in new))
         diff = ("diff", "--cached", "--binary", "--no-color", "--no-ext-diff", "HEAD", "--", ".")
-        names = _git(root, "diff", "--cached", "--name-only", "-z", "HEAD", **index).decode(
-            errors="replace"
-        )
+        changed = _paths(git("diff", "--cached", "--name-only", "-z", "HEAD"))
         return (
-            _git(root, *diff, **index),
-            _git(root, *diff, ":(exclude)dvc.lock", ":(exclude)own-code.lock", **index),
-            tuple(names.split("\0")[:-1]),
+            git(*diff),
+            git(*diff, ":(exclude)dvc.lock", ":(exclude)own-code.lock"),
+            tuple(sorted(map(str, changed))),
+            tuple(map(str, new)),
         )
 
 
-def _add_named_path(root: Path, path: Path, index: Mapping[str, str]) -> None:
-    """Add a file or folder that the user's code needs to an index; warn if git cannot send it."""
-    listing = ("--literal-pathspecs", "ls-files", "-z")
-    untracked = _git(root, *listing, "--others", "--exclude-standard", "--", str(path), **index)
-    # A repository inside this one is listed as a folder, and git would not send its files.
-    files = [name for name in os.fsdecode(untracked).split("\0") if (root / name).is_file()]
-    for first in range(0, len(files), 1000):  # a command line has a limited length
-        _git(root, "--literal-pathspecs", "add", "--", *files[first : first + 1000], **index)
-    if not _git(root, *listing, "--", str(path), **index):
-        log.warning(
-            "warning: your code names %s, which is not sent, because git ignores it or it is in "
-            "another repository: if the job needs it, add it with `git add --force`.",
-            path,
+def _choose_untracked(root: Path, tracked: set[Path], untracked: set[Path]) -> set[Path]:
+    """Choose the files that the job needs among the `untracked` ones, which git does not ignore.
+
+    Raises:
+        VSRError: the code reads a hidden file that `files` does not name, or it lies in a git
+            repository of its own.
+    """
+    needed = sent_files.needed(root)
+    if hidden := sorted(needed.withheld & untracked):
+        raise VSRError(
+            f"your code reads {hidden[0]}, and a hidden file may hold secrets: list it under `files` "
+            "to send it, or add it to .gitignore to keep it here."
         )
+    chosen = set(needed.files)
+    for pattern in _OF_THE_STUDY:
+        chosen.update(map(Path, glob.glob(pattern, root_dir=root, recursive=True)))
+    if not checkout.runs_installed_code(root):
+        in_packages = (path for path in untracked if path.parts[0] in PACKAGES)
+        chosen.update(filter(sent_files.is_code, in_packages))
+    chosen &= untracked
+    sent = tracked | chosen
+    for path in sorted((needed.files | needed.withheld) - sent):
+        _explain_unsent(root, path)
+    for path in named_files.find(root):
+        if not any(each.is_relative_to(path) for each in sent | needed.files | needed.withheld):
+            log.warning(
+                "note: %s is not sent, although your code has its name: if the job needs it, list "
+                "it under `files`.",
+                path,
+            )
+    return chosen
+
+
+def _explain_unsent(root: Path, path: Path) -> None:
+    """Warn of a file that the code reads and git cannot send; raise if it is a network's code."""
+    for folder in path.parents[:-1]:
+        if (root / folder / ".git").exists() and folder.is_relative_to(checkout.NETWORKS):
+            raise VSRError(
+                f"{folder} is a git repository, whose files would not be sent: move {folder}/.git away."
+            )
+    log.warning(
+        "warning: your code names %s, which is not sent, because git ignores it or it is in another "
+        "repository: if the job needs it, add it with `git add --force` and commit it.",
+        path,
+    )
+
+
+def _paths(listing: bytes) -> set[Path]:
+    """The paths in the output of a git command with `-z`."""
+    return {Path(name) for name in os.fsdecode(listing).split("\0") if name}
 
 
 def _remote(root: Path) -> dict[str, str]:
     """The options of the default DVC remote, without secrets.
 
     Raises:
-        VSRError: there is no default remote, or its address contains a password.
+        VSRError: there is no default remote, or its address or the settings that git tracks contain
+            a password.
     """
+    if secret := _SECRET_OPTION.search((root / ".dvc" / "config").read_text(encoding="utf-8")):
+        raise VSRError(
+            f".dvc/config, which is sent with the commit, has the secret `{secret[1]}`: move that "
+            "line to .dvc/config.local, as `dvc remote modify --local` writes it."
+        )
     options = dict(
         line.split("=", 1) for line in _dvc(root, "config", "--list").splitlines() if "=" in line
     )
@@ -310,10 +359,11 @@ def _remote(root: Path) -> dict[str, str]:
     return {option: value for option, value in options.items() if option in {"core.remote", *keys}}
 
 
-def _git(root: Path, *words: str, **environment: str) -> bytes:
+def _git(root: Path, *words: str, stdin: bytes = b"", index: Path | None = None) -> bytes:
+    environment = os.environ | ({"GIT_INDEX_FILE": str(index)} if index else {})
     try:
         result = subprocess.run(
-            ["git", *words], cwd=root, capture_output=True, env={**os.environ, **environment}
+            ["git", *words], cwd=root, input=stdin, capture_output=True, env=environment
         )
     except FileNotFoundError as error:
         raise VSRError(

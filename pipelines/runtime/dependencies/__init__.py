@@ -8,7 +8,7 @@ computes and writes them for every stage, network, recipe and profile.
 - `imports.py` finds those files by following imports. `syntax.py` parses a single file: it lists its
   imports, and hashes its code without comments and docstrings.
 - `of_own_code.py` adds a user's own code to a fingerprint. `named_files.py` finds the data files
-  that such code or its options name.
+  that such code or its options name, and `read_paths.py` those whose paths it builds.
 - `snapshots.py` copies the user's files behind a fingerprint, which `used_files.py` lists.
   `our_code.py` compares the modules of a checkout that a stage's processes import.
 """

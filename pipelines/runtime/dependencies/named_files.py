@@ -18,7 +18,7 @@ from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import user_code
 
-_OF_THE_PIPELINE = {"data", "datasets", "mlruns", "report", "results", checkout.NETWORKS.name}
+_OF_THE_PIPELINE = {"data", "datasets", "mlruns", "report", "results", ".dvc", ".git", ".vsr"}
 _TENSORS = (".bin", ".ckpt", ".mat", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensors")
 _READERS = re.compile(r"imread|load_file|safe_open|read_image|decode_image")
 """Functions that read files unseen by `own_code/watching.py`: OpenCV's, safetensors', torchvision's."""
@@ -26,54 +26,61 @@ _WRITERS = re.compile(r"(save|dump).*|imwrite")
 
 
 def find(root: Path) -> list[Path]:
-    """The files and folders that other nodes need to run the workspace's code, except footage.
+    """The files and folders outside networks/ that the workspace's code may need, except footage.
 
     These are the topmost existing paths that a string in the code or its options names, that a key
-    `files` lists, or that the code was seen to open.
+    `files` lists, or that the code was seen to open. That is a generous guess, which suits links on
+    this machine. `storage/sent_files.py` decides what may leave it.
     """
     if not (root / params.FILES["methods"]).is_file():
         return []
     loaded = params.load(root / "params.yaml")
     texts = {use.name for use in observed.read(root) if use.state != observed.WRITTEN}
-    for reference, values in _code_in_use(loaded):
+    for reference, *values in code_in_use(loaded):
         with suppress(VSRError):  # a network of `models`, or a file that its stage will miss
             file = user_code.file_of(user_code.split(reference)[0], root)
             texts.update(_strings(repr(values)))
             for source in user_code.Repository(file).files.values() if file else ():
                 texts.add(os.path.relpath(source, root.resolve()))
                 texts.update(_strings(source.read_bytes()), _formatted_paths(source, root))
-    footage = [Path(corpus.source) for corpus in loaded.corpora.values()]
     paths = set()
     for text in texts:
         path = Path(os.path.normpath(text))
-        if str(path).startswith((".", "/")) or not os.path.exists(root / path):
-            continue
-        holds_footage = any(source.is_relative_to(path) for source in footage)
-        # A user's file in `data` is taken along, but none of the folders that stages write there.
-        is_own_data = path.parent == Path("data") and (root / path).is_file()
-        if not holds_footage and (is_own_data or path.parts[0] not in _OF_THE_PIPELINE):
+        if is_users(path, root, loaded) and not path.is_relative_to(checkout.NETWORKS):
             paths.add(path)
     return sorted(path for path in paths if paths.isdisjoint(path.parents))
 
 
-def _code_in_use(loaded: params.Params) -> list[tuple[str, object]]:
-    """The reference of each piece of a user's code, with the values that may name its files."""
+def is_users(path: Path, root: Path, loaded: params.Params) -> bool:
+    """Whether a normalised path exists inside the workspace, and is no output and no footage."""
+    is_inside = path.parts and not path.is_absolute() and path.parts[0] != os.pardir
+    if not is_inside or not os.path.exists(root / path):
+        return False
+    if any(Path(corpus.source).is_relative_to(path) for corpus in loaded.corpora.values()):
+        return False
+    # A user's file in `data` counts, but none of the folders that stages write there.
+    is_own_data = path.parent == Path("data") and (root / path).is_file()
+    return is_own_data or path.parts[0] not in _OF_THE_PIPELINE
+
+
+def code_in_use(loaded: params.Params) -> list[tuple[str, object, list[str]]]:
+    """The reference of each piece of a user's code, with its options and its key `files`."""
     methods: list[params.MethodProfile] = [*loaded.experiments.values(), *loaded.baselines.values()]
     profiles = [(entry.method, loaded.methods[entry.method][entry.profile]) for entry in methods]
     for start in loaded.starts.values():
         if start.profile:
             profiles.append((start.network, loaded.methods[start.network][start.profile]))
-    code: list[tuple[str, object]] = []
+    code: list[tuple[str, object, list[str]]] = []
     for method, profile in profiles:
         registered = f"{checkout.NETWORKS / method}.py:"
         reference = profile.network.class_ if profile.network else registered
-        code.append((reference, [profile.options, profile.files]))
+        code.append((reference, profile.options, list(profile.files or ())))
     readers = [
         each.reader for each in loaded.corpora.values() if isinstance(each, params.OwnCorpus)
     ]
     owners = loaded.metrics, loaded.recipes, loaded.priors, loaded.starts, profiles, loaded.corpora
     for entry in entries_in((owners, readers)):
-        code.append((entry.code, [entry.options, entry.files]))
+        code.append((entry.code, entry.options, list(entry.files or ())))
     return code
 
 

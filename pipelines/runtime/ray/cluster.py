@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import logging
 import os
 import signal
@@ -33,6 +34,7 @@ from pipelines.runtime.resources import parallel_stages as parallel_stages  # re
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
 from pipelines.runtime.shortcuts.loopback import on_loopback
+from pipelines.runtime.storage import sent_files
 from pipelines.support import settings
 from pipelines.support.checkout import CODE
 from pipelines.support.errors import VSRError
@@ -106,7 +108,9 @@ def _code() -> dict[str, object]:
     Ray uploads each version once.
     """
     packages = [str(CODE / name) for name in ("models", "pipelines", "stages")]
-    return {"py_modules": packages, "excludes": ["__pycache__"]}
+    # Ray matches these patterns from each package's folder.
+    strays = [glob.escape("/" + "/".join(path.parts[1:])) for path in sent_files.strays()]
+    return {"py_modules": packages, "excludes": ["__pycache__", *strays]}
 
 
 @contextmanager

@@ -26,7 +26,7 @@ from ray.runtime_context import RuntimeContext
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines import params
-from pipelines.runtime.dependencies import named_files, our_code
+from pipelines.runtime.dependencies import our_code
 from pipelines.runtime.ray import dvc_remote
 from pipelines.runtime.ray.file_cache import (
     CHUNK_BYTES,
@@ -36,7 +36,7 @@ from pipelines.runtime.ray.file_cache import (
     RemoteFiles,
     ahead,
 )
-from pipelines.runtime.storage import integrity
+from pipelines.runtime.storage import integrity, sent_files
 from pipelines.runtime.storage.cache import has_md5, md5_of
 from pipelines.support import checkout, settings
 from pipelines.support.disk import atomic, checks, files
@@ -253,7 +253,9 @@ class _DriverFiles:
             return
         folder = Path(tempfile.mkdtemp(prefix="vsr-workspace-"))
         atexit.register(shutil.rmtree, folder, ignore_errors=True)
-        for path in checkout.NETWORKS, *self.driver.call(named_files.find, self.driver.root):
+        needed = self.driver.call(sent_files.needed, self.driver.root).topmost()
+        outside_networks = [path for path in needed if not path.is_relative_to(checkout.NETWORKS)]
+        for path in checkout.NETWORKS, *outside_networks:
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).symlink_to(self.local(self.driver.root / path))
         os.chdir(folder)
@@ -283,12 +285,15 @@ class _DriverFiles:
 def inspect(path: Path, root: Path | None = None) -> RemoteFiles | None:
     """List the size and MD5 of a file or of all files in a folder; None if the path does not exist.
 
-    With the workspace `root`, the MD5s are those that DVC has recorded, as far as it has.
+    With the workspace `root`, the MD5s are those that DVC has recorded, as far as it has, and
+    the files that must stay on this machine are left out.
     """
     if path.is_dir():
         inside = [
             each for each in sorted(path.rglob("*")) if each.is_file() and each.suffix != ".pyc"
         ]
+        if root:
+            inside = sent_files.for_worker(path, inside, root)
         named = {str(each.relative_to(path)): each for each in inside}
     elif path.is_file():
         named = {"": path}

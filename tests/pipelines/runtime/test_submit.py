@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from pipelines.runtime import job, submit
-from pipelines.runtime.dependencies import named_files
+from pipelines.runtime.storage import sent_files
 from pipelines.runtime.submission import Submission, not_forwarded, pack, submission
 from pipelines.runtime.submit import save_lock
 from pipelines.support.errors import VSRError
@@ -79,10 +79,10 @@ def test_the_same_work_has_the_same_key(root: Path) -> None:
     (root / "nohup.out").write_text("x")
     (root / "key.pem").write_text("x")
     assert of(root) == edited
-    (root / "models/new.bin").write_bytes(bytes(range(256)))
+    (root / "models/new.py").write_bytes(bytes(range(256)))
     assert of(root).edited not in ("", edited.edited)
     made = of(root)
-    assert made.files == ("code.py", "models/new.bin")
+    assert made.files == ("code.py", "models/new.py")
     (root / "dvc.lock").write_text("stages: {}\n")
     assert (
         of(root).key == made.key and "dvc.lock" in of(root).files
@@ -98,7 +98,7 @@ def test_the_same_work_has_the_same_key(root: Path) -> None:
 
 def test_the_job_checks_out_the_submitted_files(root: Path, tmp_path: Path) -> None:
     (root / "code.py").write_text("one = 2  \n")
-    (root / "models/new.bin").write_bytes(bytes(range(256)))
+    (root / "models/new.py").write_bytes(bytes(range(256)))
     wanted = of(root, "bicubic")
     there = tmp_path / "there"
     with pack(wanted) as package:
@@ -106,7 +106,7 @@ def test_the_job_checks_out_the_submitted_files(root: Path, tmp_path: Path) -> N
         assert spec["key"] == wanted.key and spec["targets"] == ["bicubic"] and spec["jobs"] == 2
         assert spec["remote"] == {"core.remote": "store", "remote.store.url": "s3://bucket/vsr"}
         assert {path.name for path in package.iterdir()} == {
-            "commit.bundle",
+            "commit.pack",
             "changes.diff",
             "job.json",
             "job.py",
@@ -115,7 +115,7 @@ def test_the_job_checks_out_the_submitted_files(root: Path, tmp_path: Path) -> N
     assert not package.exists() and git(there, "rev-parse", "HEAD") == git(
         root, "rev-parse", "HEAD"
     )
-    for name in ("code.py", "models/new.bin", ".dvc/config"):
+    for name in ("code.py", "models/new.py", ".dvc/config"):
         assert (there / name).read_bytes() == (root / name).read_bytes()
     # Runs there are of the commit, and say that it was edited.
     assert git(there, "status", "--porcelain", "--untracked-files=no") == " M code.py\n"
@@ -157,6 +157,10 @@ def test_secrets_stay_here(root: Path) -> None:
         check=True,
     )
     with pytest.raises(VSRError, match="the address of the DVC remote 'store' contains a password"):
+        of(root)
+    with (root / ".dvc" / "config").open("a") as shared:
+        shared.write("    secret_access_key = keyNotToBeShown\n")
+    with pytest.raises(VSRError, match="has the secret `secret_access_key`: move that line"):
         of(root)
 
 
@@ -254,7 +258,8 @@ def test_a_job_that_is_followed_later_leaves_a_changed_lock_alone(root: Path) ->
 def test_files_that_the_users_code_names_are_sent_or_named(root: Path, monkeypatch, caplog) -> None:
     for name in ("kernel [1].txt", "ignored", "unrelated.txt"):
         (root / name).write_text("1")
-    monkeypatch.setattr(named_files, "find", lambda root: [Path("kernel [1].txt"), Path("ignored")])
+    needed = sent_files.Needed(frozenset({Path("kernel [1].txt"), Path("ignored")}))
+    monkeypatch.setattr(sent_files, "needed", lambda root: needed)
     before = of(root)
     assert before.files == ("kernel [1].txt",) and "your code names ignored" in caplog.text
     (root / "own-code.lock").write_text("\n")
@@ -374,16 +379,17 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     assert "rejects the token" in project.run("vsr", "jobs", status=1, **no_token)
 
     (tmp_path / "remote").write_text("where the folder of the remote would be")
-    (project.root / "recipes/notes.txt").write_text("not committed")
+    (project.root / "models/draft.py").write_text("# not committed")
     process = project.start("vsr", "submit", "--jobs", "2", "degrade", **environment)
     assert process.stdout
-    lines = [process.stdout.readline() for _ in range(3)]
+    lines = [process.stdout.readline() for _ in range(4)]
     name = lines[0].split(":")[0]
     assert name.startswith("vsr-"), "".join([*lines, process.communicate()[0]])
     assert "degrade of commit" in lines[0] and "with uncommitted edits" in lines[0]
-    assert lines[1] == "sent with the commit: .dvc/config, recipes/notes.txt\n"
+    assert lines[1] == "sent with your edits: .dvc/config\n"
+    assert lines[2] == "sent, although untracked: models/draft.py\n"
     assert (
-        lines[2]
+        lines[3]
         == "not sent, must be set on the cluster: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY\n"
     )
     lines.append(process.stdout.readline())

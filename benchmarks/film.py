@@ -26,7 +26,8 @@ from benchmarks.support.timing import in_turns
 from pipelines.clips import media
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.video import encode
-from pipelines.restoring.restore import Runner, windows
+from pipelines.restoring.passes import windows
+from pipelines.restoring.restore import Runner
 from pipelines.restoring.speed import PLAIN, accelerate
 from pipelines.support.errors import VSRError
 

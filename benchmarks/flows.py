@@ -20,7 +20,6 @@ from models.common.resize import imresize
 from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips import synthetic
-from pipelines.clips.readers import frame_files
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.clips.video.images import read_picture
 from pipelines.evaluation.metrics import luma
@@ -132,7 +131,9 @@ def _real(root: Path, raft: bool) -> None:
         {
             clip: (
                 {"rgb": frame}
-                for frame in islice(map(read_picture, frame_files(folder / clip)), FRAMES)
+                for frame in islice(
+                    map(read_picture, sorted((folder / clip).glob("*.png"))), FRAMES
+                )
             )
             for clip in CLIPS
         },

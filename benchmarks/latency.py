@@ -19,7 +19,9 @@ from torch.profiler import ProfilerActivity, profile
 from pipelines import networks, params
 from pipelines.params import Passes
 from pipelines.restoring.cost import cost
-from pipelines.restoring.measure import Calls, Footage, frame_times, hardware, prepare
+from pipelines.restoring.measure import hardware
+from pipelines.restoring.measure.calls import Calls, frame_times, prepare
+from pipelines.restoring.measure.timed_clips import Footage
 
 
 @dataclass(frozen=True)

@@ -2,18 +2,7 @@
 
 from __future__ import annotations
 
-from models.backbones.lite import (  # noqa: F401  released under this module's name
-    AT_REST,
-    FINE,
-    GAIN,
-    LEAK_AT_REST,
-    MEMORY,
-    PHASES,
-    TRAINED_FRAMES,
-    Frame,
-    LiteNetwork,
-    Propagation,
-)
+from models.backbones.lite import LiteNetwork
 from models.common.registry import register
 from models.common.weights import SHIPPED, Published
 

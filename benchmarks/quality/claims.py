@@ -24,6 +24,7 @@ from pipelines.params import controls
 from pipelines.report.analysis import claims, facts, overview, tables
 from pipelines.report.render import forest, formats
 from pipelines.report.render.claims import legend
+from pipelines.report.render.markdown_text import escape
 from pipelines.runtime.reuse import freshness
 from pipelines.support import checkout
 from pipelines.support.console.exits import translate_errors
@@ -159,7 +160,7 @@ def table(found: Sequence[claims.Finding]) -> str:
     rows = []
     notes: dict[str, int] = {}
     for finding in found:
-        claim, _, *cells, verdict = map(formats.escape, finding.cells())
+        claim, _, *cells, verdict = map(escape, finding.cells())
         if caveats := ". ".join(finding.caveats):
             verdict += f"{finding.mark} <sup>{notes.setdefault(caveats, len(notes) + 1)}</sup>"
         else:
@@ -169,7 +170,7 @@ def table(found: Sequence[claims.Finding]) -> str:
         size = f"{finding.parameters:,}", f"{finding.steps:,}", finding.claim.degradation
         rows.append([claim, *cells, verdict, *size, costs])
     header = "claim", *claims.COLUMNS[2:], "parameters", "steps", "degradation", "GMAC/control's"
-    footer = [*legend(found), *(f"<sup>{n}</sup> {formats.escape(t)}." for t, n in notes.items())]
+    footer = [*legend(found), *(f"<sup>{n}</sup> {escape(t)}." for t, n in notes.items())]
     return "\n".join([formats.grid(header, rows), *(f"{line}<br>" for line in footer), ""])
 
 

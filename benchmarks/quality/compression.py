@@ -27,6 +27,7 @@ from pipelines.degradations.base import step_class
 from pipelines.degradations.estimation import compression
 from pipelines.degradations.estimation.spectra import luma
 from pipelines.degradations.steps.codec import ConstantQuality, compress
+from pipelines.degradations.steps.jpeg import jpeg_level
 from pipelines.tools.diagnosis import traces
 
 HEIGHT, WIDTH, FRAMES, RATE = 176, 320, 16, Fraction(25)
@@ -131,7 +132,7 @@ def main(folder: Path) -> None:
             points["jpeg"].append(
                 (
                     name,
-                    compression.jpeg_level(quality),
+                    jpeg_level(quality),
                     np.interp(psnr(frames, clip), curve, X264[::-1]),
                 )
             )

@@ -156,20 +156,6 @@ class Propagation(nn.Module):
         """
         return inputs, None
 
-    def forward(
-        self,
-        frames: Sequence[Frame],
-        flows: Tensor,
-        order: range,
-        context: Callable[[], tuple[Tensor, ...]],
-        refine: Refine | None = None,
-    ) -> Iterator[tuple[Tensor, Tensor]]:
-        """`run` with the arguments of release 0.4; yields the features and the detail."""
-        inputs = (
-            each._replace(context=context()) for each in _inputs(self, frames, flows, order, refine)
-        )
-        return ((step.features, step.detail) for step in self.run(*self.rehearsed(inputs)))
-
     def coverage(self, like: Tensor) -> Tensor:
         """Return the share (1, 1, h, w) of the downscaling kernel that lies inside the frame.
 

@@ -17,7 +17,6 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.common.blocks import LUMA as LUMA  # released under this module's name
 from models.common.blocks import to_luma
 from models.common.resize import imresize
 from models.common.warp import invert

@@ -16,7 +16,7 @@ import torch
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
-from models.common.frozen import INSTALL as INSTALL
+from models.common.frozen import INSTALL
 
 if TYPE_CHECKING:
     from diffusers import AutoencoderKL, UNet2DConditionModel

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -13,23 +12,19 @@ from pipelines.clips import places, synthetic, video
 from pipelines.clips.captions.sources import with_captions
 from pipelines.clips.corpora import own_footage, pairs, rdg, selection
 from pipelines.clips.corpora.registry import LAYOUTS
-from pipelines.clips.corpora.source_clips import FRAMES_FPS as FRAMES_FPS
 from pipelines.clips.corpora.source_clips import (
+    FRAMES_FPS,
     Frames,
     LrRender,
     SourceClip,
     Video,
     check_first_frames,
 )
-from pipelines.clips.places import Folder
 from pipelines.clips.side import paths as side_paths
 from pipelines.clips.store import Frame
 from pipelines.clips.synthetic import collage
-from pipelines.clips.video.images import Header, picture_header
 from pipelines.params.corpora import WithSide
 from pipelines.support.errors import VSRError
-
-log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -118,24 +113,16 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
     return sorted(clips, key=lambda clip: clip.name)
 
 
-def list_given(corpus: params.Corpus, root: Path) -> list[SourceClip]:
-    """List the LR clips that a corpus of pairs or of unpaired footage supplies, sorted by name.
+def list_given_with_truth(
+    corpus: params.Corpus, root: Path
+) -> list[tuple[SourceClip, SourceClip | None]]:
+    """List the (LR, HR) clips of a corpus of pairs or of unpaired footage, sorted by name.
 
-    Other corpora have none.
-
-    Args:
-        corpus, root: see `list_clips`.
+    HR is None for unpaired footage. Other corpora have no such clips.
 
     Raises:
         VSRError: see `pairs.with_truth`.
     """
-    return [lr for lr, _ in list_given_with_truth(corpus, root)]
-
-
-def list_given_with_truth(
-    corpus: params.Corpus, root: Path
-) -> list[tuple[SourceClip, SourceClip | None]]:
-    """List the clips of `list_given` as (LR, HR) pairs; HR is None for unpaired footage."""
     if not isinstance(corpus, params.Pairs | params.Unpaired):
         return []
     clips = pairs.with_truth(selection.located(corpus, root), places.find(corpus.source, root))
@@ -189,61 +176,3 @@ def _crop_to_region(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame
     return (
         {"rgb": frame["rgb"][top : top + height, left : left + width].copy()} for frame in frames
     )
-
-
-def probe_video(path: Path) -> video.VideoInfo:
-    """Probe a video file, and log a warning for each of its `video.notes_of`.
-
-    Raises:
-        VSRError: see `video.probe`.
-    """
-    info = video.probe(path)
-    for note in video.notes_of(info):
-        log.warning("%s: %s.", path, note)
-    return info
-
-
-def video_files(folder: Path) -> dict[str, Path]:
-    """The video files of a folder by clip name, in natural order.
-
-    Raises:
-        VSRError: the folder is missing, has no videos, has two for one clip name, or has a link
-            that leads out of it.
-    """
-    return {name: folder / file for name, file in own_footage.video_files(Folder(folder)).items()}
-
-
-def clip_folders(folder: Path) -> dict[str, Path]:
-    """The subfolders of a folder by clip name, in natural order.
-
-    Raises:
-        VSRError: the folder is missing, has no subfolders, or has a link that leads out of it.
-    """
-    folders = {name: folder / name for name in Folder(folder).entries().folders}
-    if not folders:
-        raise own_footage.no_folders(Folder(folder))
-    return folders
-
-
-def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
-    """The image files of a clip with their headers, in natural order: `9.png` precedes `10.png`.
-
-    Args:
-        folder: the clip.
-        deep: accept more than 8 bits per channel.
-
-    Raises:
-        VSRError: there are no frames, their numbers have a gap or a duplicate, they differ in size,
-            or a link leads out of the folder.
-    """
-    names = own_footage.frames(Folder(folder), Folder(folder).entries().files).names
-    headers = {folder / name: picture_header(folder / name, deep=deep) for name in names}
-    first = headers[folder / names[0]].size
-    for file, header in headers.items():
-        if header.size != first:
-            raise VSRError(
-                f"{file} is {header.size[1]}x{header.size[0]} but {names[0]} is "
-                f"{first[1]}x{first[0]}: "
-                "all frames of a clip must have the same size."
-            )
-    return headers

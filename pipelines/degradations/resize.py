@@ -11,7 +11,6 @@ import torch
 from torch import Tensor
 
 from models.common.resize import resize_columns, resize_rows
-from pipelines.degradations.entries import lr_size as lr_size
 from pipelines.degradations.entries import reduced_size
 
 

@@ -11,9 +11,6 @@ from PIL import Image
 
 from pipelines.clips import video
 
-PICTURES = ("lr", "bicubic", "restored", "truth", "profile", "profile_truth")
-"""Names of the sample images: four versions of the middle frame and two temporal profiles."""
-
 HALLUCINATION_MAP = "invented"
 """Name of the middle frame's `redegrade.hallucination_map`, saved if `consistency` is measured."""
 
@@ -80,7 +77,11 @@ class ClipPictures:
         self._video.append(np.hstack([_pane(frame) for frame in (bicubic, restored, truth)]))
 
     def pictures(self) -> dict[str, np.ndarray]:
-        """Return the sample images, keyed by the names in `PICTURES`. Call after the last frame."""
+        """Return the sample images by name. Call after the last frame.
+
+        The middle frame is `lr`, `bicubic`, `restored` and `truth`. The temporal profiles are
+        `profile` and `profile_truth`.
+        """
         profile, truth = map(np.stack, self._rows)
         return {**self._middle_frame, "profile": profile, "profile_truth": truth}
 

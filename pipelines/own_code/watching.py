@@ -19,7 +19,6 @@ from pathlib import Path
 from types import FrameType
 
 from pipelines.own_code import file_names, interception, observed, reporting
-from pipelines.own_code.file_names import name_of_source as name_of_source  # released import path
 from pipelines.own_code.interception import Access, Caller
 from pipelines.own_code.observed import Use
 from pipelines.support.disk import atomic, checks, files

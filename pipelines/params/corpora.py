@@ -24,8 +24,6 @@ GIVEN = "given"
 BESIDE = "beside"
 """The value of `captions` for text files that lie beside the clips."""
 
-PROMPTED = ("star",)  # for programs written against 0.3; networks now subclass `Prompted`
-
 
 class Rendered(Strict):
     """Settings for LR frames and G-buffers that are rendered directly, not derived from HR.

@@ -16,7 +16,6 @@ from pipelines.support.errors import VSRError
 from pipelines.support.importing import snapshot
 
 LIMIT = settings.MAX_YAML_VALUES.variable
-MAX_VALUES = settings.MAX_YAML_VALUES.default
 
 _BYTES_PER_VALUE = 4
 """A file's size limit in bytes is this multiple of its limit on the number of values."""

@@ -97,28 +97,6 @@ def adaptation_range(frames: int, limit: int) -> range:
     return range(first, min(frames, first + limit))
 
 
-def pair(
-    network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[str, object] | None
-) -> tuple[Tensor, Tensor]:
-    """Return the (input, target) pair on which a network is adapted to an LR clip.
-
-    The input is the clip degraded once more, (1, t, 3, h/s, w/s). The target is the clip itself,
-    (1, T, 3, h, w).
-
-    Args:
-        clip: (T, 3, h, w) RGB in [0, 1].
-        network, adaptation, drawn: see `adapted`.
-
-    Raises:
-        VSRError: as `adapted`.
-    """
-    _check(network, clip)
-    scale = round(network.scale)
-    reduction = _reduction(adaptation, clip, scale, drawn) or _bicubic(scale)
-    small, target = _downscale(network, clip, reduction)
-    return small[:, :: network.time_scale], target
-
-
 def _check(network: Network, clip: Tensor) -> None:
     """Raise `VSRError` if the network cannot adapt, or the clip is too short or too small."""
     scale = network.scale

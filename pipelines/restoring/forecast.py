@@ -24,7 +24,8 @@ from models.common.frozen import LAYOUTS, Source
 from models.diffusion import chunks
 from pipelines import networks
 from pipelines.restoring.meta_counters import work
-from pipelines.restoring.restore import TILE_OVERLAP, check_passes, windows
+from pipelines.restoring.passes import check_passes, windows
+from pipelines.restoring.restore import TILE_OVERLAP
 from pipelines.restoring.speed import PLAIN, Speed, running
 from pipelines.restoring.tiles import Size, tiles
 from pipelines.support.disk import files

@@ -12,18 +12,20 @@ import numpy as np
 import torch
 
 from models import Network
-from pipelines.restoring.passes import chunks_of
-from pipelines.restoring.restore import (
-    carries_state,
-    check_inputs,
+from pipelines.restoring.passes import (
     check_passes,
-    checked,
+    chunks_of,
     inner_overlap,
-    prepared,
-    restore_passes,
     steps,
     uses_other_frames,
     windows,
+)
+from pipelines.restoring.restore import (
+    carries_state,
+    check_inputs,
+    checked,
+    prepared,
+    restore_passes,
 )
 from pipelines.restoring.scenes import Cuts, restore_scenes
 from pipelines.restoring.speed import PLAIN, Speed

@@ -75,8 +75,8 @@ class Restore:
         This is the protocol of `store_builder.build`.
         """
         from pipelines.restoring.pass_progress import reported
+        from pipelines.restoring.passes import can_mirror
         from pipelines.restoring.prompts import tell
-        from pipelines.restoring.restore import can_mirror
         from pipelines.restoring.runners import with_offloading
 
         for store in (self._lr, *self._priors.values()):

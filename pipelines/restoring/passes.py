@@ -13,7 +13,6 @@ from models import Network
 from models.backbones.chunked import ChunkedNetwork
 from models.backbones.framewise import FramewiseNetwork
 from models.backbones.online import OnlineNetwork
-from models.common.window import neighbours as neighbours
 from pipelines.support.errors import VSRError
 
 Item = TypeVar("Item")

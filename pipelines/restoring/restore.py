@@ -33,27 +33,9 @@ from torch import Tensor
 
 from models import Network
 from pipelines.clips.levels import to_frame
-from pipelines.restoring.passes import (  # noqa: F401  released under this module's name
-    Input,
-    Item,
-    can_mirror,
-    carries_state,
-    check_passes,
-    inner_overlap,
-    neighbours,
-    passes_of,
-    steps,
-    uses_other_frames,
-    windows,
-)
-from pipelines.restoring.runners import (  # noqa: F401  released under this module's name
-    OUT_OF_MEMORY,
-    OnlineRunner,
-    Runner,
-    TooLarge,
-    prepared,
-    runner,
-)
+from pipelines.restoring.passes import Input, Item, carries_state, passes_of
+from pipelines.restoring.runners import Runner, prepared
+from pipelines.restoring.runners import TooLarge as TooLarge
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import PLAIN, Speed
 from pipelines.restoring.tiles import Size, Tile, aligned, tiles

@@ -22,15 +22,11 @@ from models.backbones.online import OnlineNetwork, State
 from models.backbones.shared_flow import SharedFlow
 from models.common import foreign
 from models.common.registry import can_stream, is_foreign, takes_shortcuts
+from models.common.window import neighbours
 from models.native.recycling import recycling
 from pipelines.clips.levels import to_tensor
 from pipelines.priors import kinds
-from pipelines.restoring.passes import (
-    Input,
-    Item,
-    can_mirror,
-    neighbours,
-)
+from pipelines.restoring.passes import Input, Item, can_mirror
 from pipelines.restoring.speed import Speed, accelerate, running
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError

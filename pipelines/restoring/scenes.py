@@ -11,16 +11,7 @@ from typing import Any
 import numpy as np
 
 from models import Network
-from pipelines.clips.cuts import (  # noqa: F401  released under this module's name
-    CELLS,
-    CONTEXT,
-    MIN_CHANGE,
-    MIN_RATIO,
-    Cuts,
-    cuts,
-    cuts_of,
-    signature,
-)
+from pipelines.clips.cuts import Cuts as Cuts
 from pipelines.restoring.restore import Item, restore
 
 

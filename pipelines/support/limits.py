@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pipelines.support import settings
-from pipelines.support.settings import Limit as Limit
 
 PIXELS = settings.MAX_PIXELS
 OUTPUT_PIXELS = settings.MAX_OUTPUT_PIXELS

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import zipfile
 from collections.abc import Callable
 from contextlib import suppress
@@ -142,18 +141,6 @@ def _map_weights(state: State, change: Callable[[dict[str, Tensor]], dict[str, T
         if (selection := state.get(key)) and selection["best"] is not None:
             changed[key] = selection | {"best": change(selection["best"])}
     return changed
-
-
-def packed(state: State) -> bytes:
-    """Serialise a training state to bytes, which `put` can write to a file."""
-    buffer = io.BytesIO()
-    torch.save({**state, "version": 2}, buffer)
-    return buffer.getvalue()
-
-
-def put(data: bytes, path: Path) -> None:
-    """Write the bytes from `packed` to a state file atomically, keeping the previous state."""
-    _write(path, lambda file: file.write(data))
 
 
 def _write(path: Path, write: Callable[[BinaryIO], object], keep: bool = True) -> None:

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from pipelines.support.disk import atomic
 from pipelines.support.disk.digests import sha256 as digest
-from pipelines.support.disk.downloads import Unreachable as Unreachable
 from pipelines.support.disk.downloads import fetch
 from pipelines.support.errors import VSRError
 

@@ -10,8 +10,9 @@ from pipelines import params
 from pipelines.params.base import is_path
 from pipelines.support import checkout, settings
 from pipelines.support.disk import digests, downloads, files
+from pipelines.support.disk.downloads import Unreachable
 from pipelines.support.errors import VSRError
-from pipelines.weights.download import Unreachable, WrongChecksum, download
+from pipelines.weights.download import WrongChecksum, download
 from pipelines.weights.registry import COPIES, REGISTRY, Weights, find, recognise
 
 VARIABLE = settings.WEIGHTS.name

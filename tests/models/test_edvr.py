@@ -12,9 +12,10 @@ import torch
 from PIL import Image
 
 import models
+from models.common.window import neighbours
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.restoring.cost import cost
-from pipelines.restoring.restore import neighbours, restore
+from pipelines.restoring.restore import restore
 from pipelines.support.errors import VSRError
 from tests.references.plain_edvr import (
     TINY,

@@ -27,11 +27,11 @@ from models.common.registry import network_class
 from models.common.resize import imresize_to
 from models.common.threads import limit_threads
 from models.common.warp import flow_warp
+from models.common.window import neighbours
 from models.realbasicvsr import RealBasicVSR
 from models.seem import SEEM
 from pipelines.priors.kinds import KINDS
 from pipelines.restoring.cost import ShapesOnly, cost
-from pipelines.restoring.restore import neighbours
 from pipelines.training.learners import Learner
 from pipelines.training.optimisation.groups import groups
 from tests.support.checkpoint_files import same

@@ -293,7 +293,7 @@ def test_new_files_state_their_version_and_newer_ones_are_refused(workspace: Pat
     assert refusal(networks.load, weights) == newer("network", weights, known=3)
 
     last = workspace / "last.pt"
-    state.put(state.packed(state.load(last)), last)
+    state.save(state.load(last), last)
     state.save(state.load(last), last)
     assert [torch.load(path)["version"] for path in workspace.glob("*last.pt")] == [2, 2]
     torch.save({"version": 4}, last)

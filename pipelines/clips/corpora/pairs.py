@@ -52,11 +52,6 @@ def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceCl
     return _hr_clips(corpus, place)
 
 
-def given(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceClip]:
-    """List the LR clips that the corpus supplies, without their HR clips; see `with_truth`."""
-    return [lr for lr, _ in with_truth(corpus, place)]
-
-
 def with_truth(
     corpus: params.Pairs | params.Unpaired, place: Place
 ) -> list[tuple[SourceClip, SourceClip | None]]:

@@ -18,7 +18,6 @@ from pipelines.support.disk.downloads import check_room, format_size
 from pipelines.support.errors import VSRError
 
 LIMIT = settings.MAX_UNPACKED_GB.name
-MAX_GB = settings.MAX_UNPACKED_GB.default
 
 
 class Damaged(VSRError):

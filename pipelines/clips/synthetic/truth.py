@@ -6,8 +6,6 @@ import numpy as np
 
 from pipelines.clips.synthetic.scene import Scene, View, per_pixel
 
-Points = tuple[np.ndarray, np.ndarray, np.ndarray]
-
 
 def gbuffer(
     scene: Scene, before: View | None, now: View, after: View | None

@@ -30,7 +30,7 @@ from pipelines.clips.video.decoding import (
     with_colours,
 )
 from pipelines.clips.video.encoding import CODECS, WRITABLE, Coding, coding, encode
-from pipelines.clips.video.frames import PixelFormat, check_size, rational
+from pipelines.clips.video.frames import PixelFormat, rational
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Encoder, check_encoder, check_vmaf
 from pipelines.clips.video.raw import Raw, is_raw
@@ -58,7 +58,6 @@ __all__ = [
     "Vmaf",
     "check_encoder",
     "check_pixels",
-    "check_size",
     "check_vmaf",
     "coding",
     "colour_notes",

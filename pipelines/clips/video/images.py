@@ -63,19 +63,6 @@ class Header:
     deep: bool
 
 
-def picture_header(path: Path, *, deep: bool = False) -> Header:
-    """Read the size and bit depth of an image file; see `read_header`.
-
-    Raises:
-        VSRError: the file cannot be read, or see `read_header`.
-    """
-    with _open(path) as file:
-        head = file.read(HEADER_BYTES)
-        return read_header(
-            head if head.startswith(PNG_SIGNATURE) else head + file.read(), str(path), deep=deep
-        )
-
-
 def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
     """Parse the size and bit depth of an image from its bytes, without decoding the pixels.
 

@@ -18,7 +18,7 @@ from pipelines.clips.video.quantisers import Stream
 from pipelines.degradations.base import implementation, step_class
 from pipelines.degradations.estimation.estimate import Estimate
 from pipelines.degradations.steps.codec import ConstantQuality
-from pipelines.degradations.steps.jpeg import jpeg_level as jpeg_level
+from pipelines.degradations.steps.jpeg import jpeg_level
 
 UNCODED = 10
 """The rate factor of x264 that stands for no compression: it leaves no visible loss."""

@@ -20,15 +20,14 @@ from pipelines.evaluation.metrics import (
     perceptual,
     temporal,
 )
-from pipelines.evaluation.metrics.fidelity import PEAK, PSNR_CAP, luma, ms_ssim, psnr, ssim
-from pipelines.evaluation.metrics.metric import Measure, Metric
+from pipelines.evaluation.metrics.fidelity import PSNR_CAP, ms_ssim, psnr, ssim
+from pipelines.evaluation.metrics.metric import Metric
 from pipelines.support.errors import unknown
+from pipelines.support.psnr import luma
 
 __all__ = [
     "METRICS",
-    "PEAK",
     "PSNR_CAP",
-    "Measure",
     "Metric",
     "get",
     "luma",

@@ -11,7 +11,7 @@ import numpy as np
 
 from pipelines.evaluation.metrics.framewise import Framewise
 from pipelines.evaluation.metrics.metric import Metric
-from pipelines.support.psnr import PEAK, PSNR_CAP, luma, psnr  # noqa: F401 - released from here
+from pipelines.support.psnr import PEAK, PSNR_CAP, psnr
 
 WINDOW = 11
 """Side length of the Gaussian window of SSIM, pixels."""

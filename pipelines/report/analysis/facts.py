@@ -378,17 +378,6 @@ def _training_data(experiment: Experiment, training: Training | None) -> str:
 _NO_RECIPE = "comes with the corpus"
 
 
-def recipes(params: Params) -> dict[str, str]:
-    """Describe the steps of each tested degradation in one line, keyed by its name.
-
-    A degradation without a recipe is described as coming with its corpus.
-    """
-    return {
-        name: described.one_line(params.recipes.get(name, [])) or _NO_RECIPE
-        for name in params.tests.degradations
-    }
-
-
 def outlines(params: Params) -> dict[str, tuple[described.Item, ...]]:
     """Like `recipes`, with a list of steps in place of each line."""
     return {

@@ -12,14 +12,12 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from pipelines.degradations.estimation import compression, severity
+from pipelines.degradations.estimation import severity
 from pipelines.degradations.estimation.severity import Severity
 from pipelines.evaluation.results import Cell, Timing
 from pipelines.params import Diagnosed, Params, Step
 from pipelines.report.analysis import answer, facts, samples, tables, titles
 from pipelines.report.analysis.statistics import replicates
-
-METRIC = "psnr"
 
 
 @dataclass(frozen=True)
@@ -229,14 +227,6 @@ def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None
         folders = folders or cell.samples()
     frames = [samples.read(folder / "lr.png") for folder in folders.values()]
     return severity.of_degraded(frames, recipe)
-
-
-def rate_factor(steps: Sequence[Step]) -> float | None:
-    """Return the x264 CRF equivalent to all compression in a recipe; None if it has none.
-
-    See `compression.of_recipe`.
-    """
-    return compression.of_recipe(steps)
 
 
 def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing | None:

@@ -70,25 +70,6 @@ def outline(steps: Sequence[Step]) -> tuple[Item, ...]:
     return tuple(items)
 
 
-def one_line(steps: Sequence[Step]) -> str:
-    """Describe a degradation in one line: `blur (sigma 2), then bicubic (scale 4)`."""
-    texts = []
-    for step in steps:
-        if isinstance(step, Choice):
-            options = [
-                f"in {option.share:.0%} {one_line(option.steps) or 'nothing'}" for option in step.of
-            ]
-            texts.append(f"[{'; '.join(options)}]")
-        else:
-            texts.append(_plain_step(step))
-    return ", then ".join(texts)
-
-
-def gist(steps: Sequence[Step]) -> str:
-    """List what a degradation does, for programs written against release 0.9; see `title`."""
-    return ", ".join(dict.fromkeys(_effects(steps)))
-
-
 def title(steps: Sequence[Step]) -> str:
     """Name a degradation for the head of a column: `x264 at CRF 25, ×4`.
 

@@ -230,13 +230,6 @@ def spread(values: Iterable[float]) -> Spread:
     )
 
 
-def seed_of(params: Params, experiment: str) -> int | None:
-    """Return an experiment's training seed (its own, else its profile's); None if untrained."""
-    entry = params.experiments[experiment]
-    training = entry.training(params.methods[entry.method][entry.profile])
-    return training.seed if training else None
-
-
 def replicates(params: Params) -> dict[str, tuple[str, ...]]:
     """Group the experiments that differ only in their seed, keyed by each group's first name.
 

@@ -13,6 +13,7 @@ from pipelines.report.analysis import claims
 from pipelines.report.analysis.claims import Finding
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.render import formats, latex
+from pipelines.report.render.markdown_text import escape
 from pipelines.support.spreadsheets import as_text
 
 _STYLES = {claims.CONFIRMED: "green", claims.CONTRADICTED: "red"}
@@ -56,10 +57,10 @@ def markdown(found: Sequence[Finding]) -> str:
     notes = footnotes(found)
     rows = []
     for finding in found:
-        *cells, verdict = map(formats.escape, finding.cells())
+        *cells, verdict = map(escape, finding.cells())
         rows.append([*cells, f"{verdict}{finding.mark} <sup>{notes[finding.conditions]}</sup>"])
     footer = legend(found)
-    footer += [f"<sup>{number}</sup> {formats.escape(text)}" for text, number in notes.items()]
+    footer += [f"<sup>{number}</sup> {escape(text)}" for text, number in notes.items()]
     return "\n".join([formats.grid(claims.COLUMNS, rows), *(f"{line}<br>" for line in footer), ""])
 
 

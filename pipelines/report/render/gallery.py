@@ -1,7 +1,6 @@
 """Images of what the pipeline made: one frame under each degradation, with its masks and flow.
 
-`of_corpus` gives them as arrays. The page embeds them one by one, and `sheet` joins them into one
-image.
+`of_corpus` gives them as arrays. The page embeds them one by one.
 """
 
 from __future__ import annotations
@@ -13,8 +12,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
-from matplotlib import style
-from matplotlib.figure import Figure
 
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.evaluation.results import Cell
@@ -143,25 +140,6 @@ def of_corpus(
                 detail = f"flow by {maker}, full colour at {longest:.1f} px"
                 flows.append(Panel(flow_colours(flow, longest), words, detail, degradation))
     return Gallery(corpus, clip, index, tuple(frames), tuple(masks), tuple(flows))
-
-
-def sheet(panels: Sequence[Panel], path: Path, columns: int = 4) -> None:
-    """Write panels with their captions as one image, 400 pixels per column.
-
-    The suffix of `path` selects the format, such as `.webp`. Pixels are repeated, not interpolated.
-    """
-    height, width = panels[0].picture.shape[:2]
-    rows = math.ceil(len(panels) / columns)
-    size = 4 * columns, rows * (4 * height / width + 0.55)  # in inches of 100 pixels
-    with style.context(["default", {"text.parse_math": False}]):
-        figure = Figure(figsize=size, dpi=100, layout="constrained")
-        for place, panel in enumerate(panels, 1):
-            axes = figure.add_subplot(rows, columns, place)
-            axes.imshow(panel.picture, interpolation="nearest")
-            axes.set(xticks=[], yticks=[], frame_on=False)
-            axes.set_title(panel.title, loc="left", size=11, weight="bold")
-            axes.set_xlabel(panel.detail, loc="left", size=10, color="#5c646c")
-        figure.savefig(path)
 
 
 def _frames(corpus: str, degradation: str | None) -> str:

@@ -8,7 +8,7 @@ from typing import Any
 from pipelines.report.analysis import facts, footage_ranking, titles
 from pipelines.report.analysis.recipes import Item
 from pipelines.report.render import claims, formats, summary
-from pipelines.report.render.formats import escape
+from pipelines.report.render.markdown_text import escape
 
 Content = Mapping[str, Any]
 """The template variables of the HTML page, from `page.write`."""

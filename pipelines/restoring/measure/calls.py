@@ -11,18 +11,14 @@ import torch
 from torch import Tensor
 
 from models import Network
+from models.common.window import neighbours
 from pipelines.clips.levels import to_tensor
 from pipelines.params import Passes
 from pipelines.priors import kinds
 from pipelines.restoring.measure.timed_clips import Footage, random_priors
-from pipelines.restoring.restore import (
-    OnlineRunner,
-    Runner,
-    can_mirror,
-    neighbours,
-    runner,
-    uses_other_frames,
-)
+from pipelines.restoring.passes import can_mirror, uses_other_frames
+from pipelines.restoring.restore import Runner
+from pipelines.restoring.runners import OnlineRunner, runner
 from pipelines.restoring.speed import PLAIN, accelerate
 
 Calls = Callable[[], Iterator[tuple[int, Callable[[], Tensor]]]]

@@ -138,11 +138,6 @@ def within(module: str, packages: Collection[str]) -> bool:
     return any(parent in packages for parent in with_packages(module))
 
 
-def imported(module: str, file: Path) -> frozenset[str]:
-    """The dotted names that a module's file imports; `from a import b` gives `a` and `a.b`."""
-    return frozenset(analyse(module, file).imports)
-
-
 def analyse(module: str, file: Path) -> Syntax:
     """Return the code hash and imports of a module's file, cached by the file's content.
 

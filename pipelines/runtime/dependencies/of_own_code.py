@@ -39,11 +39,6 @@ def inside(owner: object, root: Path) -> dict[str, str]:
     return fingerprint
 
 
-def of_metric(metric: OwnMetric, root: Path) -> str:
-    """One digest of a user's metric: its settings, its code and the files that they name."""
-    return of_named_metric("metric", metric, root)["metric"]
-
-
 def of_named_metric(name: str, metric: OwnMetric, root: Path) -> dict[str, str]:
     """The entries for a user's metric, which all begin with `name`.
 

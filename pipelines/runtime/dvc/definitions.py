@@ -7,6 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from pipelines.graph.run import hashes
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entry
 from pipelines.runtime.repository import repository
@@ -78,7 +79,7 @@ class Definitions:
         is_loop = hasattr(definition, "get_generated_names")
         makers = {}
         for stage in definition.get_generated_names() if is_loop else [group]:
-            for path in lockfile.hashes(self.entry(stage) or {}, "outs"):
+            for path in hashes(self.entry(stage) or {}, "outs"):
                 makers[path] = stage
         return makers
 

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from pipelines.graph.run import hashes as hashes
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 

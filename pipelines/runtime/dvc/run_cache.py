@@ -15,6 +15,7 @@ from pathlib import Path
 
 from ruamel.yaml import YAML, YAMLError
 
+from pipelines.graph.run import hashes
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entry
 from pipelines.runtime.repository import repository
@@ -51,13 +52,13 @@ class Records:
     def reading(self, prefix: str) -> Iterator[Entry]:
         """Yield the runs with a dependency whose path starts with `prefix`, the newest first."""
         for entry in self._newest_first(prefix):
-            if any(path.startswith(prefix) for path in lockfile.hashes(entry, "deps")):
+            if any(path.startswith(prefix) for path in hashes(entry, "deps")):
                 yield entry
 
     def with_output(self, path_or_md5: str) -> Iterator[Entry]:
         """Yield the runs that have an output with this path or this hash, the newest first."""
         for entry in self._newest_first(path_or_md5):
-            outputs = lockfile.hashes(entry, "outs")
+            outputs = hashes(entry, "outs")
             if path_or_md5 in outputs or path_or_md5 in outputs.values():
                 yield entry
 
@@ -68,7 +69,7 @@ class Records:
         beside that cache, since it may have clips or metrics that the forced run lacks.
         """
         name = _identify(entry)
-        same_output = next(iter(lockfile.hashes(entry, "outs").values()))
+        same_output = next(iter(hashes(entry, "outs").values()))
         self._superseded.mkdir(parents=True, exist_ok=True)
         for record in self._records:
             if same_output in record.text and record.entry and _identify(record.entry) == name:
@@ -118,5 +119,5 @@ def _read(folder: Path, pattern: str) -> list[tuple[Path, str]]:
 
 def _identify(entry: Entry) -> str:
     """A name that is the same for a run's entries in dvc.lock and in the run cache."""
-    parts = [entry.get("params"), lockfile.hashes(entry, "deps"), lockfile.hashes(entry, "outs")]
+    parts = [entry.get("params"), hashes(entry, "deps"), hashes(entry, "outs")]
     return digests.of_text(json.dumps(parts, sort_keys=True, default=str))

@@ -22,7 +22,8 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from pipelines.runtime.scheduler.plan import Graph, Times, duration, format_duration
+from pipelines.runtime.dvc.stage_graph import Graph
+from pipelines.runtime.scheduler.plan import Times, duration, format_duration
 from pipelines.support.console import status
 from pipelines.support.console.progress import format_clock
 

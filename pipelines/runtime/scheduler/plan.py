@@ -13,7 +13,7 @@ from types import MappingProxyType
 from pipelines.graph.kind import Role
 from pipelines.graph.registry import creates_by_training, kind_of
 from pipelines.graph.stage_name import StageName
-from pipelines.runtime.dvc.stage_graph import Graph as Graph
+from pipelines.runtime.dvc.stage_graph import Graph
 from pipelines.support.disk.atomic import write
 
 

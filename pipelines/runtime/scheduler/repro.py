@@ -29,12 +29,12 @@ from pipelines.restoring.external import checksums
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, dvc_lock, sources, workspace_lock
-from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
 from pipelines.runtime.hooks import report_state
 from pipelines.runtime.resources import OWN_CLUSTER
 from pipelines.runtime.scheduler import data_checks, readiness, traits, unscored
 from pipelines.runtime.scheduler.display import CACHED, LineDisplay, display
-from pipelines.runtime.scheduler.plan import Graph, Times, keys, summary
+from pipelines.runtime.scheduler.plan import Times, keys, summary
 from pipelines.runtime.scheduler.targets import downstream, stages_by_method, upstream
 from pipelines.runtime.shortcuts.fork_server import (
     STAGE_MODULES,

@@ -9,7 +9,8 @@ from pipelines.graph.kind import Role, Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Suite
-from pipelines.runtime.scheduler.plan import Graph, keys
+from pipelines.runtime.dvc.stage_graph import Graph
+from pipelines.runtime.scheduler.plan import keys
 from pipelines.support.errors import unknown
 
 

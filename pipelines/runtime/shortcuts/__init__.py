@@ -30,7 +30,6 @@ from pipelines.support import settings
 
 log = logging.getLogger(__name__)
 
-VARIABLE = settings.SHORTCUTS.name
 
 KNOWN = {"dvc": "3.67.1", "ray": "2.60.0"}
 """The versions that the patches were tested with."""

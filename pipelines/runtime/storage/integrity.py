@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
+from pipelines.graph.run import hashes
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.repository import repository as repository
 from pipelines.runtime.storage.cache import Cache, has_md5, md5_of
@@ -185,7 +186,7 @@ def _check_out(root: Path, stored: Cache, md5: str, path: Path) -> None:
 def _outputs(root: Path) -> Iterator[tuple[str, Path, str]]:
     """Yield (stage, path, MD5) for each output in dvc.lock."""
     for stage, entry in lockfile.read(root).items():
-        for path, md5 in lockfile.hashes(entry, "outs").items():
+        for path, md5 in hashes(entry, "outs").items():
             yield stage, root / path, md5
 
 

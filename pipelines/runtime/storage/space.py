@@ -17,6 +17,7 @@ from pipelines.clips.store import SHARD_BYTES
 from pipelines.graph import registry, sizes
 from pipelines.graph.kind import Entry
 from pipelines.graph.registry import kind_writing
+from pipelines.graph.run import hashes
 from pipelines.graph.sizes import CorpusSize
 from pipelines.runtime import ledger
 from pipelines.runtime.dvc import cells_file, lineage, lockfile
@@ -156,7 +157,7 @@ def _stored_outputs(root: Path) -> dict[str, dict[str, int]]:
     cache = Cache(integrity.repository(root), pull=False)
     stored = {}
     for stage, entry in locked.items():
-        if all(cache.path(md5).is_file() for md5 in lockfile.hashes(entry, "outs").values()):
+        if all(cache.path(md5).is_file() for md5 in hashes(entry, "outs").values()):
             stored[stage] = {out["path"]: out.get("size", 0) for out in entry.get("outs", ())}
     return stored
 

@@ -28,6 +28,7 @@ from uuid import uuid4
 
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of
+from pipelines.graph.run import hashes
 from pipelines.runtime import experiments
 from pipelines.runtime.dvc import lineage, lockfile
 from pipelines.runtime.dvc.lineage import Stage
@@ -179,8 +180,8 @@ def _is_recorded(root: Path, receipt: _Receipt) -> bool:
         entry = _locked_entry(root, receipt.stage)
         if (
             _as_text(entry.get("params", {})) != receipt.params
-            or lockfile.hashes(entry, "deps") != receipt.deps
-            or lockfile.hashes(entry, "outs") != receipt.outs
+            or hashes(entry, "deps") != receipt.deps
+            or hashes(entry, "outs") != receipt.outs
         ):
             return False
     cache = Cache(integrity.repository(root), pull=False)

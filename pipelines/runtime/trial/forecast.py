@@ -15,7 +15,7 @@ from pipelines.graph.kind import Entry, Unit
 from pipelines.params import Params, Schedule
 from pipelines.runtime import ledger
 from pipelines.runtime.dvc import cells_file, lockfile
-from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
 from pipelines.runtime.ledger import Work
 from pipelines.runtime.scheduler import plan, repro
 from pipelines.runtime.storage import cache_copies
@@ -187,7 +187,7 @@ def _size(root: Path, entry: lockfile.Entry) -> int:
     return sum(file.stat().st_size for file in _files(root, entry))
 
 
-def _read_by(training: str, graph: plan.Graph, estimates: Mapping[str, Estimate]) -> float:
+def _read_by(training: str, graph: Graph, estimates: Mapping[str, Estimate]) -> float:
     """Estimate the bytes that a training reads: the outputs of the stages that it depends on.
 
     A `guide` stage only names a prior, so the stages that the guide depends on count too.

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 import numpy as np
 
 from pipelines.clips.cuts import signature
-from pipelines.clips.video.images import to_uint8
 from pipelines.degradations.estimation.spectra import luma
 from pipelines.support.errors import VSRError
 
@@ -48,10 +47,6 @@ class Look:
     levels: np.ndarray
     rows: np.ndarray
     columns: np.ndarray
-
-
-eight = to_uint8
-"""The name of `to_uint8` in release 0.2."""
 
 
 def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:

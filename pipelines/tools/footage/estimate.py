@@ -21,11 +21,9 @@ from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import fastest_precision
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
-from pipelines.tools.footage.frame_counter import PassProgress  # noqa: F401  released under this module's name
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.pieces import Pieces
 from pipelines.tools.footage.restorer import Restorer
-from pipelines.training.costs.pace import steps_in  # noqa: F401  likewise
 from pipelines.weights.default import FAST, FASTEST
 
 log = logging.getLogger(__name__)

@@ -3,20 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from pipelines.clips.media import Footage
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
-
-log = logging.getLogger(__name__)
-
-
-def say(line: str) -> None:
-    """Log a note for the user. It is kept as a released name: modules use their own logger."""
-    log.info(line)
 
 
 def each_clip(

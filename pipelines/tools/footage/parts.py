@@ -16,14 +16,8 @@ import numpy as np
 
 from models import Network
 from models.backbones.online import State
-from pipelines.restoring.restore import (
-    Input,
-    OnlineRunner,
-    carries_state,
-    passes_of,
-    prepared,
-    restore_passes,
-)
+from pipelines.restoring.restore import Input, carries_state, passes_of, prepared, restore_passes
+from pipelines.restoring.runners import OnlineRunner
 from pipelines.restoring.scenes import extend
 from pipelines.restoring.sizes import Sizes
 from pipelines.support.errors import VSRError

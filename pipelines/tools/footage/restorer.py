@@ -12,8 +12,8 @@ import numpy as np
 from models import Network
 from pipelines.clips.video import transparency
 from pipelines.restoring import scenes
-from pipelines.restoring.passes import is_recurrent
-from pipelines.restoring.restore import TooLarge, uses_other_frames
+from pipelines.restoring.passes import is_recurrent, uses_other_frames
+from pipelines.restoring.restore import TooLarge
 from pipelines.restoring.sizes import Sizes, Wanted
 from pipelines.restoring.tiles import Size
 from pipelines.tools.footage import guidance

@@ -8,6 +8,7 @@ from pipelines.clips import places
 from pipelines.graph.kind import Unit
 from pipelines.graph.kinds.ingest import NO_SPLITS
 from pipelines.graph.registry import kind_of
+from pipelines.graph.run import hashes
 from pipelines.params import Footage, Params
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse import clip_sources, held_out, last_split, workspace
@@ -57,7 +58,7 @@ def _lacking_splits(entries: lockfile.Entries, loaded: Params) -> list[str]:
     """The corpora whose `ingest` in dvc.lock depends neither on `splits/` nor on its stand-in."""
     names = []
     for name in loaded.corpora:
-        deps = lockfile.hashes(entries.get(f"ingest@{name}", {}), "deps")
+        deps = hashes(entries.get(f"ingest@{name}", {}), "deps")
         if deps and deps.keys().isdisjoint([held_out.file_of(name).as_posix(), NO_SPLITS]):
             names.append(name)
     return names

@@ -420,14 +420,6 @@ def _augmentation_seed(training: Training, step: int, index: int) -> list[int]:
     return [training.seed, step, index, 3]
 
 
-def degraded(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
-    """Apply a drawn degradation to a clip (T, 3, H, W) with values from 0 to 255.
-
-    Returns (t, 3, h, w) float32 in [0, 1].
-    """
-    return _levels(drawn, clip).float() / 255
-
-
 def _levels(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
     """Apply a drawn degradation to a clip in double precision, and return uint8 frames."""
     return recipes.apply(drawn, clip.double()).byte()

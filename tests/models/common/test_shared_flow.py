@@ -14,7 +14,8 @@ from torch import Tensor
 import models
 from models.backbones.shared_flow import SharedFlow, estimate_once
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.restoring.restore import restore, windows
+from pipelines.restoring.passes import windows
+from pipelines.restoring.restore import restore
 
 pytestmark = pytest.mark.usefixtures("one_thread", "narrow_flow_network")
 

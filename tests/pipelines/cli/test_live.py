@@ -29,7 +29,8 @@ from pipelines.clips import video
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.video.stream import CHROMA
 from pipelines.restoring.live import live, lookahead
-from pipelines.restoring.restore import restore, windows
+from pipelines.restoring.passes import windows
+from pipelines.restoring.restore import restore
 from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
 from tests.pipelines.restoring.test_scenes import scene

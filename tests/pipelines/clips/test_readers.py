@@ -21,9 +21,9 @@ from pipelines.clips import synthetic, video
 from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.ingest import Ingest
-from pipelines.clips.readers import frame_files, list_clips, open_clip
+from pipelines.clips.readers import list_clips, open_clip
 from pipelines.clips.store import ClipAttributes, Frame
-from pipelines.clips.video.images import picture_header, read_picture, write_png
+from pipelines.clips.video.images import read_header, read_picture, write_png
 from pipelines.support.errors import VSRError
 
 
@@ -59,9 +59,8 @@ def read(clip: SourceClip) -> list[Frame]:
 def test_png_round_trip(tmp_path: Path, height: int, width: int, seed: int) -> None:
     frame = noise(seed, height, width)
     write_png(tmp_path / "a.png", frame)
-    assert (read_picture(tmp_path / "a.png") == frame).all() and picture_header(
-        tmp_path / "a.png"
-    ).size == (height, width)
+    assert (read_picture(tmp_path / "a.png") == frame).all()
+    assert read_header((tmp_path / "a.png").read_bytes(), "a.png").size == (height, width)
     assert os.listdir(tmp_path) == ["a.png"]
 
 
@@ -93,7 +92,7 @@ def test_headers_may_be_long_or_at_the_end(
 ) -> None:
     (tmp_path / "in/clip").mkdir(parents=True)
     Image.fromarray(noise(0, 200, 240)).save(tmp_path / "in/clip" / name, **how)
-    assert picture_header(tmp_path / "in/clip" / name).size == (200, 240)
+    assert read_header((tmp_path / "in/clip" / name).read_bytes(), name).size == (200, 240)
     (clip,) = list_clips(footage("frames", "in"), tmp_path)
     assert [frame["rgb"].shape for frame in read(clip)] == [(200, 240, 3)]
 
@@ -232,7 +231,9 @@ def test_damage_fails_only_its_own_clip(tmp_path: Path) -> None:
 
 
 def test_every_second_frame_is_not_a_gap(tmp_path: Path) -> None:
-    assert len(frame_files(frames_in(tmp_path, ["0.png", "2.png", "4.png"]))) == 3
+    frames_in(tmp_path / "in/clip", ["0.png", "2.png", "4.png"])
+    (clip,) = list_clips(footage("frames", "in"), tmp_path)
+    assert len(read(clip)) == 3
 
 
 def test_links_are_followed(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from pipelines import params
 from pipelines.clips.video.images import read_picture
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import crop_size, scale_of
-from pipelines.degradations.resize import lr_size
+from pipelines.degradations.entries import lr_size
 from pipelines.degradations.steps.bicubic import Bicubic
 from pipelines.degradations.steps.gaussian import Gaussian
 from pipelines.degradations.steps.x264 import X264

@@ -22,7 +22,7 @@ from pydantic import TypeAdapter
 from pipelines import params
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
-from pipelines.degradations.draw import CODECS, draw, rng
+from pipelines.degradations.draw import draw, rng
 from pipelines.degradations.steps.temporal import Temporal
 from pipelines.support.errors import VSRError
 
@@ -95,7 +95,9 @@ def test_shipped_recipe_offline_and_in_memory(name: str) -> None:
     assert np.abs(exact - np.stack(lr)).max() <= 1
     single = recipes.apply(drawn, clip.float())
     assert single.dtype == torch.float32
-    if not any(entry["op"] in (*CODECS, "jpeg", "poisson_noise") for entry in drawn["steps"]):
+    if not any(
+        entry["op"] in ("x264", "mpeg4", "jpeg", "poisson_noise") for entry in drawn["steps"]
+    ):
         assert np.abs(single.permute(0, 2, 3, 1).numpy() - np.stack(lr)).max() <= 1
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import numpy as np
-from PIL import Image
 
 from pipelines import params as schema
 from pipelines.params import ROOT
@@ -47,5 +46,3 @@ def test_masks_and_flow_are_those_of_the_stores(tmp_path):
     expected = masks_overlay(lr.frame(clip, made.index), masks.frame(clip, made.index, "masks"))
     np.testing.assert_array_equal(masked.picture, expected)
     assert (flow.title, flow.picture.shape) == ("Ground truth", hr.frame(clip, 0).shape)
-    gallery.sheet([*made.frames, masked, flow], tmp_path / "sheet.png", columns=2)
-    assert Image.open(tmp_path / "sheet.png").width == 800

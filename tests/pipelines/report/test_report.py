@@ -26,6 +26,7 @@ from pipelines.evaluation import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
 from pipelines.report.render import charts, formats, latex, page
+from pipelines.report.render.markdown_text import escape
 from pipelines.report.render.versions import versions
 from pipelines.support.errors import VSRError
 from pipelines.training.monitoring import curves as kept_curves
@@ -221,7 +222,7 @@ def test_only_the_work_behind_the_results_counts_as_run(tmp_path: Path) -> None:
         ("masks", "lr/parallax/bi_x4", ("seem_basicvsr_bi",)),
         ("flows", "lr/parallax/bi_x4_t2", ()),
     ]
-    assert list(facts.recipes(run)) == ["bi_x4", "bi_x4_t2"]
+    assert list(facts.outlines(run)) == ["bi_x4", "bi_x4_t2"]
 
 
 @pytest.mark.slow
@@ -293,8 +294,8 @@ def test_markdown_and_terminal_show_the_same_values(params: Params, results: Pat
 
 
 def test_markdown_keeps_text_as_text() -> None:
-    assert formats.escape("a_b") == "a_b"
-    assert formats.escape("_a_ | <b>\n`c`") == r"\_a\_ \| &lt;b&gt; \`c\`"
+    assert escape("a_b") == "a_b"
+    assert escape("_a_ | <b>\n`c`") == r"\_a\_ \| &lt;b&gt; \`c\`"
 
 
 # ---------------------------------------------------------------- cost

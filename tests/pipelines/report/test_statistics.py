@@ -15,14 +15,7 @@ from hypothesis import strategies as st
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis.statistics import (
-    Difference,
-    over_seeds,
-    paired,
-    replicates,
-    seed_of,
-    spread,
-)
+from pipelines.report.analysis.statistics import Difference, over_seeds, paired, replicates, spread
 from pipelines.support.errors import VSRError
 from pipelines.training.starts.warm_start import Beginning
 from stages import train as stage
@@ -192,9 +185,6 @@ def test_experiments_that_differ_by_their_seed_alone_are_replicates() -> None:
     assert replicates(params) == {
         "basicvsr_bi": ("basicvsr_bi", "basicvsr_bi_s1", "basicvsr_bi_s2")
     }
-    assert [
-        seed_of(params, name) for name in ("basicvsr_bi", "basicvsr_bi_s2", "basicvsr_whole")
-    ] == [0, 2, 3]
     assert replicates(_params()) == {}
 
 

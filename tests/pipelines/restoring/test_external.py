@@ -152,13 +152,17 @@ def test_pairs_that_are_none(tmp_path, lr, said):
     for name, frames in lr.items():
         put(tmp_path / "LQ" / name, frames)
     with pytest.raises(VSRError, match=said):
-        readers.list_given(params.Pairs(kind="pairs", source=".", hr="GT", lr="LQ"), tmp_path)
+        readers.list_given_with_truth(
+            params.Pairs(kind="pairs", source=".", hr="GT", lr="LQ"), tmp_path
+        )
 
 
 def test_pairs_of_videos_at_scale_one(tmp_path):
     for folder in ("GT", "LQ"):
         film(tmp_path / folder / "a.mp4", 3)
-    (clip,) = readers.list_given(params.Pairs(kind="pairs", source=".", hr="GT", lr="LQ"), tmp_path)
+    ((clip, _),) = readers.list_given_with_truth(
+        params.Pairs(kind="pairs", source=".", hr="GT", lr="LQ"), tmp_path
+    )
     assert (clip.source, clip.split, clip.parameters) == ("LQ/a.mp4", "test", {"crop": [32, 48]})
 
 

@@ -21,16 +21,11 @@ from models import Network
 from pipelines import weights
 from pipelines.evaluation.results import Timing
 from pipelines.params import Passes
-from pipelines.restoring.measure import (
-    FRAMES,
-    WARM_UP,
-    Footage,
-    delay_frames,
-    footage,
-    measure,
-    prepare,
-)
+from pipelines.restoring.measure import FRAMES, measure
 from pipelines.restoring.measure import timing as measuring
+from pipelines.restoring.measure.calls import prepare
+from pipelines.restoring.measure.timed_clips import Footage, footage
+from pipelines.restoring.measure.timing import WARM_UP, delay_frames
 
 BLOCK = 2**26
 """Bytes that the test networks allocate in every pass, more than an allocator keeps for the next

@@ -16,7 +16,8 @@ import models
 from models import Network
 from models.common.resize import imresize_to
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.restoring.restore import restore, windows
+from pipelines.restoring.passes import windows
+from pipelines.restoring.restore import restore
 from pipelines.support.errors import VSRError
 from tests.support.networks.spies import Spy, noise, small
 

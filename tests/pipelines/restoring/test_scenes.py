@@ -12,8 +12,10 @@ from torch import Tensor
 
 from models import Network, create
 from models.backbones.online import OnlineNetwork, State
-from pipelines.restoring.restore import restore, uses_other_frames
-from pipelines.restoring.scenes import Cuts, cuts, restore_scenes
+from pipelines.clips.cuts import cuts
+from pipelines.restoring.passes import uses_other_frames
+from pipelines.restoring.restore import restore
+from pipelines.restoring.scenes import Cuts, restore_scenes
 from tests.support.front_door import moving
 
 

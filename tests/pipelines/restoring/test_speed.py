@@ -16,10 +16,11 @@ import models
 from models import Network
 from models.backbones.online import OnlineNetwork
 from models.common import deform
+from models.common.window import neighbours
 from models.native import sampling
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.evaluation.metrics import psnr
-from pipelines.restoring.restore import neighbours, restore
+from pipelines.restoring.restore import restore
 from pipelines.restoring.speed import (
     Precision,
     Speed,

@@ -13,7 +13,7 @@ import pytest
 from pipelines.clips.store import Store
 from pipelines.params import Profile
 from pipelines.runtime.dependencies import code_deps
-from pipelines.runtime.dependencies.imports import file_of, imported, within
+from pipelines.runtime.dependencies.imports import analyse, file_of, within
 from pipelines.training import loop
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import training
@@ -75,13 +75,15 @@ def test_exempt_modules_handle_no_arrays() -> None:
         for stage in (ROOT / "stages").glob("[a-z]*.py")
         for module, source in code_deps.of_stage(stage.stem, ROOT).items()
         if source.suffix == ".py"
-        for name in imported(module, source)
+        for name in analyse(module, source).imports
         if within(name, code_deps.WITHOUT_EFFECT)
         and not within(name, with_own_fingerprints)
         and (file := file_of(name, ROOT))
     }
     numeric = {
-        name for name, file in exempt.items() if imported(name, file) & {"numpy", "torch", "cv2"}
+        name
+        for name, file in exempt.items()
+        if set(analyse(name, file).imports) & {"numpy", "torch", "cv2"}
     }
     assert numeric <= {
         "pipelines.priors.picture",  # images for MLflow

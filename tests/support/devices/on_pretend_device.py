@@ -35,7 +35,7 @@ from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.autoencoder import autoencoding_task
 from pipelines.training.starts.flow import flow_task
-from pipelines.training.state import State, final_weights, packed
+from pipelines.training.state import State, final_weights
 from pipelines.training.tasks import restoration_task
 from tests.support.devices.pretend_apple import apple
 from tests.support.devices.pretend_device import DEVICE, PEAK, OnDevice, Stream, syncs, uploads
@@ -97,7 +97,10 @@ def _of_spandrel() -> Network:
 
 
 def _stored(state: State) -> State:
-    return torch.load(io.BytesIO(packed(state)), map_location="cpu", weights_only=True)
+    stored = io.BytesIO()
+    torch.save(state, stored)
+    stored.seek(0)
+    return torch.load(stored, map_location="cpu", weights_only=True)
 
 
 def _difference(one: State, other: State) -> float:

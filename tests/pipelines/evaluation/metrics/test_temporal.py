@@ -20,7 +20,8 @@ from models.common.resize import imresize
 from pipelines.clips import synthetic
 from pipelines.clips.video.images import read_picture
 from pipelines.evaluation import metrics
-from pipelines.evaluation.metrics import Measure, temporal
+from pipelines.evaluation.metrics import temporal
+from pipelines.evaluation.metrics.metric import Measure
 from pipelines.evaluation.profiles import most_active_row
 from pipelines.evaluation.score import Detailed
 from pipelines.params import Parallax

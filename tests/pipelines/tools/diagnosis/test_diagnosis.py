@@ -20,6 +20,7 @@ import torch
 from pipelines import params
 from pipelines.clips import media, video
 from pipelines.clips.video import quantisers
+from pipelines.clips.video.images import to_uint8
 from pipelines.clips.video.process import find_binary
 from pipelines.degradations import filtering, recipes
 from pipelines.degradations.estimation import estimator
@@ -33,7 +34,7 @@ from pipelines.tools.diagnosis import codec_estimate, frames, recipe
 from pipelines.tools.diagnosis import noise as kinds
 from pipelines.tools.diagnosis.diagnose import Diagnosis, diagnose
 from pipelines.tools.diagnosis.halos import halos
-from pipelines.tools.diagnosis.look import eight, look
+from pipelines.tools.diagnosis.look import look
 from tests.support.front_door import Vsr, error, moving, put, tree
 
 RATE = Fraction(25)
@@ -207,10 +208,10 @@ def test_halos_are_those_of_a_sharpened_edge(amount: float, sigma: float) -> Non
 
 def test_more_bits_are_rounded_to_eight() -> None:
     levels = np.arange(256, dtype=np.uint16)
-    np.testing.assert_array_equal(eight(257 * levels), levels)
+    np.testing.assert_array_equal(to_uint8(257 * levels), levels)
     assert (
-        eight(np.array([128, 129], np.uint16)).tolist() == [0, 1]
-        and eight(levels.astype(np.uint8)) is not None
+        to_uint8(np.array([128, 129], np.uint16)).tolist() == [0, 1]
+        and to_uint8(levels.astype(np.uint8)) is not None
     )
 
 

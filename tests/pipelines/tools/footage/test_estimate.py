@@ -6,6 +6,7 @@ import numpy as np
 
 from pipelines import api
 from pipelines.tools.footage import estimate
+from pipelines.tools.footage.frame_counter import PassProgress
 from tests.support.front_door import moving, pngs, put
 
 
@@ -26,7 +27,7 @@ def test_the_count_moves_within_a_pass_and_never_finishes_it(monkeypatch):
     monkeypatch.setattr(
         "pipelines.tools.footage.frame_counter.time", SimpleNamespace(monotonic=lambda: now)
     )
-    progress = estimate.PassProgress(SimpleNamespace(frames=counts.append), 2, total=15, window=10)
+    progress = PassProgress(SimpleNamespace(frames=counts.append), 2, total=15, window=10)
     for moment, arrived, shown in (7, 0, 3), (40, 0, 9), (40, 10, 10), (48, 0, 12), (99, 0, 14):
         now = moment
         progress._update(arrived)

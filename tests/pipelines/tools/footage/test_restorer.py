@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from pipelines import api
-from pipelines.restoring import scenes
+from pipelines.clips.cuts import Cuts, cuts, cuts_of, signature
 from pipelines.restoring.speed import PLAIN
 from pipelines.tools.footage import pieces, restorer
 from tests.support import front_door
@@ -69,7 +69,7 @@ def test_cuts_are_found_in_the_one_reading_of_a_clip():
 
     network, cuts, clip = (
         Recurrent(),
-        scenes.Cuts(),
+        Cuts(),
         Counted(numbered([10] * 7 + [200] * 5 + [90] * 6)),
     )
     work = restorer.Restorer(api.Model(network, None, "cpu", PLAIN), api.Options())
@@ -81,7 +81,7 @@ def test_cuts_are_found_in_the_one_reading_of_a_clip():
     )
     network.passes.clear()
     assert len(
-        list(work.frames(clip, work.sizes(clip), scenes.Cuts(), print, first=13))
+        list(work.frames(clip, work.sizes(clip), Cuts(), print, first=13))
     ) == 5 and network.passes == [[90] * 6]
 
 
@@ -90,9 +90,7 @@ def test_cuts_on_the_way_are_those_of_the_whole_clip(seed):
     rng = np.random.default_rng(seed)
     levels = np.repeat(rng.integers(0, 240, 12), rng.integers(1, 7, 12))
     frames = numbered(levels + rng.integers(0, 15, len(levels)))
-    assert (
-        scenes.cuts(frames) == scenes.cuts_of([scenes.signature(frame) for frame in frames]) != []
-    )
+    assert cuts(frames) == cuts_of([signature(frame) for frame in frames]) != []
 
 
 @pytest.mark.slow

@@ -116,8 +116,6 @@ class Propagation(nn.Module):
         channels, blocks: width and number of the residual blocks.
     """
 
-    steady = False
-
     def __init__(self, context: int, channels: int, blocks: int) -> None:
         super().__init__()
         self.first = LeakyConv2d(3 + 1 + PHASES + MEMORY + context, channels)
@@ -217,8 +215,6 @@ class SteadyPropagation(Propagation):
     drift. A `rehearsal` in training replaces the damping of pixels at rest. In inference,
     a region that repeats the frame before keeps its result, since it adds no information.
     """
-
-    steady = True
 
     def compare(self, frame: Frame, warped: Tensor, coverage: Tensor) -> tuple[Tensor, Tensor]:
         carried, error = super().compare(frame, warped, coverage)

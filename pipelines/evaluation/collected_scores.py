@@ -43,12 +43,7 @@ class KnownScores:
         self.videos: dict[str, bytes] = {}
 
     def add_earlier(
-        self,
-        folder: Path,
-        clips: Collection[str],
-        edited: Collection[str] = (),
-        *,
-        only: Collection[str] | None = None,
+        self, folder: Path, clips: Collection[str], *, only: Collection[str] | None = None
     ) -> bool:
         """Take the scores of `clips` from the earlier result in `folder`; return if any was new.
 
@@ -58,7 +53,6 @@ class KnownScores:
         For the same reason, nothing is taken from a result with frames that have no detail.
 
         Args:
-            edited: metrics not to take.
             only: the only metrics to take; by default all.
         """
         lacking = {clip: self.missing(clip) for clip in clips}
@@ -70,7 +64,7 @@ class KnownScores:
             return False
         usable = []
         for name in self._metrics:
-            is_wanted = name not in edited and (only is None or name in only)
+            is_wanted = only is None or name in only
             if is_wanted and self._is_reusable(name, result):
                 usable.append(name)
         rows = defaultdict(list)

@@ -286,27 +286,18 @@ class Piece:
             with _lock, GlobalGenerators(seed, self.device).active(), self._guarded("fails"):
                 yield
 
-    def tensor(
-        self,
-        result: object,
-        shape: Shape,
-        *,
-        within: tuple[float, float] | None = None,
-        finite: bool = True,
-    ) -> Tensor:
-        """Check that a result is a floating-point tensor, and return it.
+    def tensor(self, result: object, shape: Shape) -> Tensor:
+        """Check that a result is a tensor of finite floating-point numbers, and return it.
 
         Args:
             result: what the code has returned.
             shape: the expected shape. A name stands for any size, as in `(1, "C", 32, 32)`.
-            within: the lowest and the highest value that it may hold.
-            finite: whether NaN and infinity are faults. On a GPU, checking values waits for them.
         """
         from torch import Tensor
 
         from pipelines.own_code import returned
 
-        if fault := returned.tensor_fault(result, shape, within, finite):
+        if fault := returned.tensor_fault(result, shape):
             raise self.wrong_result(fault)
         assert isinstance(result, Tensor)
         return result

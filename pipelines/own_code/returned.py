@@ -18,26 +18,18 @@ Shape = Sequence[int | str]
 """The sizes of a tensor's axes. A name such as `"C"` stands for any size."""
 
 
-def tensor_fault(
-    value: object, shape: Shape, within: tuple[float, float] | None, finite: bool
-) -> str | None:
+def tensor_fault(value: object, shape: Shape) -> str | None:
     """Say how a value differs from the expected tensor, as `X instead of Y`; None if it fits."""
     expected = f"a tensor of shape {_shape_text(shape)}"
     if not isinstance(value, Tensor) or not _fits(value.shape, shape):
         return f"{describe(value)} instead of {expected}"
     if not value.is_floating_point():
         return f"{describe(value)} with {value.dtype} instead of floating-point numbers"
-    if value.numel() == 0 or not (finite or within):
+    if value.numel() == 0:
         return None
     extremes = torch.stack(torch.aminmax(value.detach()))  # both are NaN if any value is
     if not extremes.isfinite().all():
         return f"{describe(value)} with NaN or infinity instead of finite numbers"
-    low, high = extremes.tolist()
-    if within and (low < within[0] or high > within[1]):
-        return (
-            f"{describe(value)} with values from {low:.4g} to {high:.4g} instead of values "
-            f"from {within[0]:g} to {within[1]:g}"
-        )
     return None
 
 

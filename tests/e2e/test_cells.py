@@ -105,8 +105,8 @@ def test_a_result_without_frames_is_outdated_until_an_edit_is_undone(project):
 def test_stored_scores_are_reused_unless_their_metric_was_edited(project):
     folder = project.root / "results/bicubic/mine/bi_x4"
     kept, edited = (KnownScores(["y"], ["psnr"], ["b"]) for _ in range(2))
-    kept.add_earlier(folder, ["b"], edited=[])
-    edited.add_earlier(folder, ["b"], edited=["psnr"])
+    kept.add_earlier(folder, ["b"], only=["psnr"])
+    edited.add_earlier(folder, ["b"], only=[])
     assert (kept.missing("b"), edited.missing("b")) == ((), ("psnr",))
     (score,) = kept.result("b", 3).scores
     assert score.values == results.read(folder).lead.metrics

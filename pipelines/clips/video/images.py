@@ -104,14 +104,14 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
     return Header((width, height) if orientation in _SIDEWAYS else (height, width), bits > 8)
 
 
-def read_picture(path: Path, *, deep: bool = False, alpha: Alpha = "refuse") -> np.ndarray:
-    """Read an image file as an RGB or RGBA array; see `decode_picture`.
+def read_picture(path: Path) -> np.ndarray:
+    """Read an image file as an RGB array; see `decode_picture`.
 
     Raises:
         VSRError: the file cannot be read, or see `decode_picture`.
     """
     with _open(path) as file:
-        return decode_picture(file.read(), str(path), deep=deep, alpha=alpha)
+        return decode_picture(file.read(), str(path))
 
 
 def decode_picture(

@@ -1,10 +1,11 @@
 """Estimates the blur, noise and upscaling of a clip with a small network.
 
-The network is trained on degraded images (`train_estimator.py`). Its input is the principal
-components of patch spectra (`spectra.py`). It predicts the log covariance of the blur kernel, the
-log standard deviation of the noise and the upscaling factor, each with its own uncertainty (Nix and
-Weigend, "Estimating the Mean and Variance of the Target Probability Distribution", ICNN 1994).
-Predictions are averaged over four views of the clip, mirrored and transposed.
+The network is trained on degraded images (`benchmarks/quality/train_estimator.py`). Its input is
+the principal components of patch spectra (`spectra.py`). It predicts the log covariance of the blur
+kernel, the log standard deviation of the noise and the upscaling factor, each with its own
+uncertainty (Nix and Weigend, "Estimating the Mean and Variance of the Target Probability
+Distribution", ICNN 1994). Predictions are averaged over four views of the clip, mirrored and
+transposed.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.evaluation.results import Timing
 from pipelines.params import Adaptation, Passes
 from pipelines.priors import computed, kinds
-from pipelines.restoring.adaptation import adaptation_range, adapted
+from pipelines.restoring.adaptation import adapted
 from pipelines.restoring.measure.caches import fill_caches
 from pipelines.restoring.measure.calls import (
     call_times,
@@ -270,13 +270,7 @@ def _degradation(adaptation: Adaptation, network: Network) -> dict[str, object] 
     return None
 
 
-def throughput(
-    network: Network,
-    clip: Footage,
-    passes: Passes,
-    device: str,
-    adaptation: Adaptation | None = None,
-) -> float:
+def throughput(network: Network, clip: Footage, passes: Passes, device: str) -> float:
     """Measure restored frames per second, including reading and writing clip stores on disk."""
     height, width = clip.size
     attributes = ClipAttributes("test", clip.fps, *clip.lr)
@@ -289,15 +283,6 @@ def throughput(
         assemble(folder / "clips", ["clip"], folder / "lr")
         began = time.perf_counter()
         lr = Store(folder / "lr")
-        if adaptation:
-            part = adaptation_range(len(clip.frames), passes.window)
-            network = adapted(
-                network,
-                list(lr.read("clip", part.start, part.stop)),
-                adaptation,
-                device,
-                _degradation(adaptation, network),
-            )
         restored = restore(
             network,
             lr.frames("clip"),

@@ -31,7 +31,7 @@ def acquire(folder: Path, name: str) -> int:
 
 def is_held(folder: Path, name: str) -> bool:
     """Whether any process, including this one, holds the lock `name` in a folder."""
-    for path in folder.glob(f"{name}*.lock"):  # up to release 0.9, all holders shared `name.lock`
+    for path in folder.glob(f"{name}-*.lock"):
         with path.open("r+") as file:
             if not filelock.lock_descriptor(file.fileno(), blocking=False):
                 return True

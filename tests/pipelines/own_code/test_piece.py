@@ -115,14 +115,13 @@ def test_an_optimiser_is_created_with_further_arguments():
         ("return frame[0]", r"\(3, 4, 4\) instead of .* \(1, C, 4, 4\) \(.*mine.py, line 2\)"),
         ("return frame.numpy()", "a NumPy array of shape"),
         ("return frame.byte()", "torch.uint8 instead of floating-point"),
-        ("return frame * 255", "from 127.5 to 127.5 instead of values from 0 to 1"),
         ("return frame / 0", "NaN or infinity"),
     ],
 )
 def test_a_fault_is_one_sentence(piece_of, body, message):
     piece = piece_of(f"def mine(frame):\n    {body}\n")
     with pytest.raises(OwnCodeError, match=message):
-        piece.tensor(piece(FRAME), (1, "C", 4, 4), within=(0, 1))
+        piece.tensor(piece(FRAME), (1, "C", 4, 4))
 
 
 def test_a_misspelt_option_gets_a_suggestion(piece_of):

@@ -89,7 +89,7 @@ def test_too_small_a_clip_says_nothing() -> None:
 
 
 def test_the_axes_of_a_kernel_and_back() -> None:
-    from pipelines.tools.diagnosis.train_estimator import log_covariance
+    from benchmarks.quality.train_estimator import log_covariance
 
     for sigma_x, sigma_y, theta in ((2.0, 0.7, 0.3), (1.5, 1.4, -1.2), (3.0, 0.5, math.pi / 2)):
         assert estimator.axes(np.array(log_covariance(sigma_x, sigma_y, theta))) == pytest.approx(

@@ -1,4 +1,4 @@
-"""Trains the blur and noise estimator: python -m pipelines.tools.diagnosis.train_estimator
+"""Trains the blur and noise estimator: python -m benchmarks.quality.train_estimator
 
 The training data has no real footage. Images that come with scikit-image, scikit-learn and
 matplotlib, and frames of the training clips of `parallax`, are panned, blurred, downscaled, made

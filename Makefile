@@ -10,6 +10,7 @@
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
 # make ui        the comparison in MLflow, in a browser
+# make clean     deletes the outputs of all stages; DVC's cache and the checkpoints stay
 .PHONY: setup benchmark demo test lint types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
@@ -28,6 +29,7 @@ unexport PYTHONDONTWRITEBYTECODE  # images of containers often set it, and every
 
 setup: $(READY)
 ifneq ($(MOVED)$(TORCH),)
+# make clean     deletes the outputs of all stages; DVC's cache and the checkpoints stay
 .PHONY: $(READY)
 endif
 
@@ -108,4 +110,4 @@ ui: $(READY)
 	$(BIN)/vsr ui
 
 clean:
-	rm -rf data results report site .vsr
+	$(BIN)/python -m pipelines.runtime.cleanup

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -41,7 +42,6 @@ def write_figure(
     from pipelines.report.analysis import restored, tables
     from pipelines.report.render import strip
     from pipelines.runtime.reuse import freshness
-    from pipelines.support.disk import atomic
 
     if box is not None and not re.fullmatch(r"\d+(, ?\d+){3}", box):
         raise VSRError(
@@ -56,8 +56,32 @@ def write_figure(
     files, caption = strip.draw(
         root, cells, metric, clip, frame, (*map(int, box.split(",")),) if box else None, loaded
     )
-    (root / "figures").mkdir(exist_ok=True)
-    print(f"{pair}, {caption}")
-    for suffix, content in files.items():
-        atomic.write(file := root / "figures" / f"{suite}.{suffix}", content)
-        print(os.path.relpath(file))
+    written = _save_figure(root, suite, files)
+    print(f"{pair}, {caption}", *map(os.path.relpath, written), sep="\n")
+
+
+def _save_figure(root: Path, suite: str, contents: dict[str, bytes]) -> list[Path]:
+    """Write a figure's files, whose `contents` are keyed by suffix, and return their paths.
+
+    Raises:
+        VSRError: one exists, and is not a figure as we wrote it. None is written then.
+    """
+    from pipelines.support.disk import atomic, digests, ownership
+
+    files = {root / "figures" / f"{suite}.{suffix}": data for suffix, data in contents.items()}
+    # A clone has no record. Matplotlib dates its PDFs unless told not to, as `strip.draw` does.
+    pdf = root / "figures" / f"{suite}.pdf"
+    drawn = pdf.read_bytes() if pdf.is_file() else b""
+    is_drawn_by_us = b"/Creator (Matplotlib" in drawn and b"Date (" not in drawn
+    for file in filter(Path.exists, files):
+        known = ownership.written(root, file)
+        data = file.read_bytes()
+        looks_ours = is_drawn_by_us and b"Matplotlib" in data
+        is_ours = digests.md5(data) in known if known else looks_ours
+        if not is_ours and data != files[file]:
+            ownership.refuse(file, ["."])
+    pdf.parent.mkdir(exist_ok=True)
+    for file, data in files.items():
+        ownership.record(root, file, {*ownership.written(root, file), digests.md5(data)})
+        atomic.write(file, data)
+    return list(files)

@@ -94,7 +94,7 @@ def preview(
     models = {text: load(text) for text in weights or (DEFAULT, "lite_clean")} | {
         "bicubic": load(method="bicubic")
     }
-    with atomic_folder(folder.resolve()) as building:
+    with atomic_folder(folder.resolve(), is_new=True) as building:
         result = side_by_side.restore_excerpt(sample, models, scale, building)
         player.write_page(result, building)
     _show(result, folder / "index.html")

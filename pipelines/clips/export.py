@@ -69,7 +69,7 @@ def export(
     if out.exists():
         raise VSRError(f"{out} already exists: choose another name.")
     try:
-        with atomic_folder(out) as folder:
+        with atomic_folder(out, is_new=True) as folder:
             for clip in clips:
                 if not as_video:
                     _write_columns(store, clip, folder / exported_name(clip), counted, npy)

@@ -1,17 +1,27 @@
-"""Removes the work folders and the kept training states that no run can use."""
+"""Removes the work folders and the kept training states that no run can use.
+
+Run as a module, for `make clean`, it deletes the outputs of all stages instead.
+"""
 
 from __future__ import annotations
 
+import re
 import shutil
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
 from pipelines import params
-from pipelines.runtime.dvc import lineage
+from pipelines.graph.key import Key
+from pipelines.graph.kind import Unit
+from pipelines.graph.registry import kind_of
+from pipelines.runtime.dvc import cells_file, lineage, workspace_lock
 from pipelines.runtime.reuse import usable_checkpoints, workspace
+from pipelines.runtime.reuse.other_branches import OtherBranches
 from pipelines.runtime.reuse.today import Today
-from pipelines.runtime.storage import unrecorded
+from pipelines.runtime.storage import unrecorded, user_files
+from pipelines.support.console.exits import translate_errors
+from pipelines.support.disk import files
 from pipelines.workspace import costs
 
 
@@ -29,18 +39,19 @@ class Removed:
 
 
 def clean(root: Path) -> list[Removed]:
-    """Delete the work folders and the final states that no current stage can go on from.
+    """Delete the work folders and the final states that no stage of any branch can go on from.
 
     A stage with missing dependencies has no run key yet, so its folders are kept. While there is
     such a stage, folders that do not record their stage are kept too. So are those of
     `interrupted_points`.
     """
     trainings = _Trainings(root)
-    removed = _clean_work(root, trainings) if (root / lineage.WORK).is_dir() else []
+    branches = OtherBranches(root)
+    removed = _clean_work(root, trainings, branches) if (root / lineage.WORK).is_dir() else []
     for folder in sorted((root / usable_checkpoints.KEPT).glob("*/")):
         label = usable_checkpoints.label_of(folder)
-        if label is None or not trainings.going_on_from(label):
-            removed.append(_remove(folder, label.stage if label else None, usable_checkpoints.KEPT))
+        if label and not trainings.going_on_from(label) and not branches.user_of(folder):
+            removed.append(_remove(folder, label.stage, usable_checkpoints.KEPT))
     return removed
 
 
@@ -53,7 +64,20 @@ def interrupted_points(root: Path) -> dict[Path, str]:
     return {folder: label.point for folder, label in labelled if label.point}
 
 
-def _clean_work(root: Path, trainings: _Trainings) -> list[Removed]:
+def remove_outputs(root: Path) -> None:
+    """Delete the outputs of all stages, which DVC's cache can restore. Checkpoints stay.
+
+    Raises:
+        VSRError: an output has a file that we did not write. Nothing is deleted then.
+    """
+    cells_file.refresh(root, params.load(root / "params.yaml"))
+    with workspace_lock.hold(root, "make clean"):
+        unrecorded.settle(root)
+        for output in user_files.check_all(root):
+            files.remove(output)
+
+
+def _clean_work(root: Path, trainings: _Trainings, branches: OtherBranches) -> list[Removed]:
     unrecorded.settle(root)
     keys, unknown = lineage.run_keys(root)
     points = interrupted_points(root)
@@ -62,10 +86,17 @@ def _clean_work(root: Path, trainings: _Trainings) -> list[Removed]:
         stage = lineage.stage_of(folder)
         if folder.name in keys or folder in points or (stage in unknown if stage else unknown):
             continue
+        if stage is None and not re.fullmatch("[0-9a-f]{16}", folder.name):  # it is not ours
+            continue
         if lineage.is_running(folder):  # a queued experiment
             continue
         label = usable_checkpoints.label_of(folder)
-        if label and not all(map(trainings.is_finished, trainings.going_on_from(label))):
+        if label and not all(
+            trainings.has_passed(each, label) for each in trainings.going_on_from(label)
+        ):
+            continue
+        is_training = stage is not None and kind_of(stage).unit is Unit.TRAINING
+        if is_training and any(folder.glob("*.pt")) and branches.user_of(folder):
             continue
         removed.append(_remove(folder, stage, lineage.WORK))
     return removed
@@ -93,16 +124,28 @@ class _Trainings:
         return [stage for stage in schedules if self._today.run(stage)]
 
     def going_on_from(self, label: usable_checkpoints.Label) -> list[str]:
-        """The stages that can use a labelled checkpoint, or may once their inputs are made."""
+        """The stages that can use a labelled checkpoint, or may with other inputs or more steps."""
         stages = []
         for stage in self._stages:
             key = self._today.key(stage)
+            if _iterations(key) < label.iterations:  # a short try, before the long training goes on
+                key = usable_checkpoints.shortened(key, label.iterations)
             if not label.leads_to(key, on_any_inputs=True):
                 continue
             if label.leads_to(key) or self._today.uncertain_inputs(stage):
                 stages.append(stage)
         return stages
 
-    def is_finished(self, stage: str) -> bool:
-        """Whether the last run of a stage has today's key."""
-        return stage in self._today.files.locked and self._today.reason(stage) is None
+    def has_passed(self, stage: str, label: usable_checkpoints.Label) -> bool:
+        """Whether a stage has finished with today's key, and with at least the labelled length."""
+        is_finished = stage in self._today.files.locked and self._today.reason(stage) is None
+        return is_finished and _iterations(self._today.key(stage)) >= label.iterations
+
+
+def _iterations(key: Key) -> int:
+    return int(key.settings.get(usable_checkpoints.ITERATIONS, 0))
+
+
+if __name__ == "__main__":
+    with translate_errors():
+        remove_outputs(params.workspace())

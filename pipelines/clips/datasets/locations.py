@@ -63,7 +63,8 @@ def link(root: Path, dataset: Dataset, folder: Path) -> None:
     if path.exists() and (not path.is_symlink() or path.samefile(folder)):
         return
     path.parent.mkdir(exist_ok=True)
-    (path.parent / ".gitignore").write_text("*\n")
+    if not (path.parent / ".gitignore").exists():
+        (path.parent / ".gitignore").write_text("*\n")
     path.unlink(missing_ok=True)
     path.symlink_to(folder.absolute(), target_is_directory=True)
 

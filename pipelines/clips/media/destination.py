@@ -327,7 +327,7 @@ def _write_frames(
     else:
         names = [f"{index:08d}.png" for index in kept]
     profile = _profile(footage)
-    with atomic_folder(target, made_from) as folder:
+    with atomic_folder(target, made_from, is_new=True) as folder:
         existing = sum(1 for _ in itertools.takewhile(lambda name: (folder / name).exists(), names))
         done = count = max(0, existing - 1)
         if done:

@@ -13,7 +13,7 @@ from pipelines.params import Params
 from pipelines.report.analysis import restored
 from pipelines.report.render import pictures, templates
 from pipelines.report.viewers import votes
-from pipelines.support.disk import digests
+from pipelines.support.disk import digests, ownership
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 
@@ -79,6 +79,7 @@ def write(
             )
     study = digests.of_text(repr([groups, trials]))[:12]
     out = root / "viewers" / suite
+    ownership.reserve(root, out, _of_another_page)
     with atomic_folder(out) as building:
         for number, seen in enumerate(sorted(videos, key=lambda each: each.code), 1):
             log.info("writing video %d of %d", number, len(videos))
@@ -95,3 +96,10 @@ def write(
         (building / ".gitignore").write_text("*\n")
         key = votes.write_key(root, f"{suite}-{study}", list(videos))
     return out / "index.html", key
+
+
+def _of_another_page(names: set[str]) -> set[str]:
+    """Those names in a folder that belong to a page of which this workspace has no record."""
+    if not names >= {"index.html", ".gitignore"}:
+        return set()
+    return ownership.named_like(r"index\.html|\.gitignore|s[0-9a-f]{15}/\d+\.png", names)

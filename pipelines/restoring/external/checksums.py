@@ -10,11 +10,12 @@ import re
 import shutil
 import sys
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 from pipelines.params import External, Params
 from pipelines.support import settings
-from pipelines.support.disk import digests
+from pipelines.support.disk import digests, ownership
 from pipelines.support.disk.atomic import atomic_folder
 
 GUIDES = Path("data/guides")
@@ -75,6 +76,7 @@ def record(params: Params, name: str, root: Path) -> None:
                 texts[Path(corpus, f"{degradation}.json")] = text
     out = root / GUIDES / name
     if texts != {file.relative_to(out): file.read_text() for file in out.rglob("*.json")}:
+        ownership.reserve(root, out, partial(ownership.named_like, rf"{COMMAND}|[^/]+/[^/]+\.json"))
         with atomic_folder(out) as building:
             for path, text in texts.items():
                 (building / path).parent.mkdir(exist_ok=True)

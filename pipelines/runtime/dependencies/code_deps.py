@@ -36,6 +36,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.disk.checks": "decides how often stored bytes are checked",
     "pipelines.support.disk.digests": "every implementation of SHA-256 gives the same hash",
     "pipelines.support.disk.downloads": "downloaded files are verified",
+    "pipelines.support.disk.ownership": "decides whether a folder may be replaced",
     "pipelines.support.errors": "messages",
     "pipelines.graph": "declares the stages, and decides which work is reused",
     "pipelines.own_code.file_names": "names the files that a user's code uses",

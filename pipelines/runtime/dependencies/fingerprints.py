@@ -70,6 +70,15 @@ def encode(fingerprint: Mapping[str, str]) -> bytes:
     return f"{json.dumps(fingerprint, indent=0)}\n".encode()
 
 
+def is_encoded(data: bytes) -> bool:
+    """Whether these bytes are a fingerprint, as `encode` writes it."""
+    try:
+        entries = json.loads(data)
+    except ValueError:
+        return False
+    return isinstance(entries, dict) and encode(entries) == data
+
+
 def _read_params(root: Path) -> params.Params | None:
     """A workspace's params, validated again only after an edit; None for another DVC pipeline."""
     if not (root / params.FILES["methods"]).is_file():
@@ -385,6 +394,9 @@ def write(root: Path) -> list[Path]:
         existing = {
             file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")
         }
+        for path in existing.keys() - wanted.keys():
+            if not is_encoded(existing[path]):  # a file of the user's
+                del existing[path]
         changed = sorted({path for path, _ in existing.items() ^ wanted.items()})
         for path in changed:
             if path in wanted:

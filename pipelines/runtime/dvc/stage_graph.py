@@ -57,6 +57,10 @@ class StageGraph:
                 _name(stage): {*map(_name, index.graph.successors(stage))} for stage in index.graph
             }
 
+    def stage(self, name: str) -> PipelineStage:
+        """DVC's stage of that name."""
+        return self._stages[name]
+
     def changed(self, names: Collection[str]) -> set[str]:
         """Those of the named stages whose own dependencies or outputs changed since their last run.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import os
 import re
+import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -79,6 +80,25 @@ def guard_results(root: Path, words: Sequence[str]) -> None:
                 dvc_command.write_atomically()
     _settle(root)
     atexit.register(_settle, root, began=time.time())
+    _guard_user_files(root, words)
+
+
+def _guard_user_files(root: Path, words: Sequence[str]) -> None:
+    """Keep the command line `words` from deleting a user's file in the output of a stage."""
+    from dvc.exceptions import DvcException
+
+    from pipelines.runtime.storage import user_files
+
+    user_files.guard_dvc()
+    given = set(words)
+    in_copy = given & {"--queue", "--temp", "--run-all"}
+    if given & {"exp", "experiments"} and given & {"run", "apply"} and not in_copy:
+        try:  # these begin with `dvc checkout --force`
+            with suppress(DvcException):
+                user_files.check_all(root)
+        except VSRError as error:
+            print(f"error: {error}", file=sys.stderr, flush=True)
+            os._exit(1)  # Python would call `SystemExit` a fatal error of its start
 
 
 def _settle(root: Path, began: float | None = None) -> None:

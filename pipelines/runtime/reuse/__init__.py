@@ -19,6 +19,7 @@ files.
 | `held_out.py`, `last_split.py` | record and recover the clips that `hold_out` chose, which are an input of `ingest` |
 | `earlier.py`, `timings.py` | for the stages: the work that they need not do again |
 | `usable_checkpoints.py`, `resumption.py` | the checkpoints from which a training can go on, and how it takes one over |
+| `other_branches.py` | for `vsr clean`: whether another git branch could use a checkpoint |
 | `training_plan.py` | for `vsr repro`: the trainings that will run |
 | `freshness.py` | for the report and MLflow: the results that are outdated |
 

@@ -14,12 +14,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from models.checkpoints import FROZEN
+from pipelines import params
 from pipelines.runtime import experiments, tracking
 from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.trainer import CHECKPOINT, FINAL, UNSENT
-from pipelines.runtime.reuse import earlier, usable_checkpoints
+from pipelines.runtime.reuse import earlier, other_branches, usable_checkpoints
 from pipelines.runtime.reuse.usable_checkpoints import Label
 from pipelines.runtime.tracking import curves
 from pipelines.support import settings
@@ -68,7 +69,7 @@ class Resumption:
             VSRError: MLflow does not answer, or the checkpoint cannot be written.
         """
         work = self._stage.work
-        self._label.write(work)
+        self._describe(work)
         if settings.FORCED.get() or settings.TRIAL.get() or any(work.glob("*.pt")):
             return
         found = self._find_furthest()
@@ -90,7 +91,7 @@ class Resumption:
                     shutil.rmtree(folder, ignore_errors=True)
 
     def keep(self) -> None:
-        """Keep the final state for a longer training, in place of the stage's previous one."""
+        """Keep the final state for a longer training, beside those of the stage's other runs."""
         if settings.TRIAL.get():
             return
         parent = self._home / usable_checkpoints.KEPT
@@ -100,7 +101,7 @@ class Resumption:
                     shutil.rmtree(folder, ignore_errors=True)
         if not self._label.is_extensible:
             return
-        name = "@".join(filter(None, [self._label.stage, self._label.point]))
+        name = f"{self._label.stage}@{self._label.key[:12]}"
         work = self._stage.work
         try:
             parent.mkdir(parents=True, exist_ok=True)
@@ -110,13 +111,18 @@ class Resumption:
                     _link(file, draft / file.name)
                 for device in filter(None, (devices_used.of(work) or "").split("+")):
                     devices_used.note(draft, device)
-                self._label.write(draft)
+                self._describe(draft)
         except OSError as error:
             log.warning(
                 "%s: its final state cannot be kept (%s), so more `iterations` will start at step 0.",
                 self._stage.name,
                 error.strerror or error,
             )
+
+    def _describe(self, folder: Path) -> None:
+        """Write down which training the checkpoints in a folder belong to."""
+        self._label.write(folder)
+        other_branches.note(folder, params.load(self._stage.root / "params.yaml"), self._stage.name)
 
     def _find_furthest(self) -> tuple[Path, Label, State] | None:
         found = []

@@ -43,7 +43,14 @@ from pipelines.runtime.shortcuts.fork_server import (
     forked_workers,
     preload,
 )
-from pipelines.runtime.storage import integrity, remote, remote_config, unrecorded, uploads
+from pipelines.runtime.storage import (
+    integrity,
+    remote,
+    remote_config,
+    unrecorded,
+    uploads,
+    user_files,
+)
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
@@ -132,7 +139,7 @@ def repro(
         loaded = _refresh(root, targets)
         if not dry:
             report_state.refresh(root, pulled_too=loaded is not None)
-        graph, todo, finished, reported, has_remote, missing = _select_stages(
+        graph, todo, finished, reported, has_remote, missing, outputs = _select_stages(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
         # With an unknown version of DVC, each stage is only pulled when its turn comes. It is then
@@ -150,6 +157,8 @@ def repro(
             print("Everything is up to date.")
             return True
         everything = todo | ({REPORT} if reported else set())
+        for stage in sorted(everything):
+            user_files.check(root, outputs[stage])
         times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
         reasons: list[str] = []
         if loaded:
@@ -198,6 +207,7 @@ def repro(
         def reproduce(stage: str) -> int:
             # A stage before it may have run again, and given the bytes that the remote knows.
             try:
+                user_files.check(root, outputs[stage])  # again, since hours may have passed
                 if pull and todo_is_final and remote.pull(root, graph, [stage]):
                     shown.line(stage, f"Stage '{stage}'{CACHED}")
                     if upload:  # the outputs may have come from the local cache
@@ -351,6 +361,7 @@ class _Selection(NamedTuple):
         reported: whether the report runs after `todo`.
         has_remote: whether a DVC remote is configured.
         missing: the reason for each stage whose footage is missing.
+        outputs: the folders that each stage replaces.
     """
 
     graph: Graph
@@ -359,6 +370,7 @@ class _Selection(NamedTuple):
     reported: bool
     has_remote: bool
     missing: dict[str, str]
+    outputs: dict[str, list[Path]]
 
 
 def _select_stages(
@@ -376,6 +388,7 @@ def _select_stages(
     """
     with closing(StageGraph(root)) as stages:
         graph = stages.needs
+        outputs = {name: user_files.replaced_outputs(stages.stage(name)) for name in graph}
         methods = stages_by_method(graph, suites)
         wanted = upstream(graph, methods, targets) if targets else set(graph)
         if loaded:
@@ -391,7 +404,9 @@ def _select_stages(
             wanted |= {REPORT} & graph.keys()
         if not pull:
             missing = _missing_footage(stages, todo, skip_missing)
-            return _Selection(graph, todo, wanted - todo, reported, stages.has_remote, missing)
+            return _Selection(
+                graph, todo, wanted - todo, reported, stages.has_remote, missing, outputs
+            )
     # Results from the remote need neither footage nor weights. `readiness` checks the others.
     todo -= {CHECK}
     missing = {}
@@ -399,7 +414,7 @@ def _select_stages(
         todo -= remote.pull(root, graph, todo, first=True)
         with closing(StageGraph(root)) as stages:
             missing = _missing_footage(stages, todo, skip_missing)
-    return _Selection(graph, todo, wanted - todo, reported, True, missing)
+    return _Selection(graph, todo, wanted - todo, reported, True, missing, outputs)
 
 
 def _missing_footage(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:

@@ -6,6 +6,7 @@ Read `cache.py` first: it finds an output's files in the cache by their hashes, 
 - `uploads.py` sends outputs to the remote, and `remote.py` downloads them. `remote_config.py` makes
   plain `dvc pull` check its downloads too.
 - `integrity.py` finds damaged outputs, and replaces them from the cache or the remote.
+- `user_files.py` stops a command before it deletes a user's file that lies in an output.
 - `sent_files.py` decides which untracked files may go to a job or to a worker.
 - `space.py` estimates the disk space that a run needs. It asks `corpus_sizes.py` for the size of
   the footage, and `cache_copies.py` whether DVC copies the outputs.

@@ -21,7 +21,7 @@ from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dvc import dvc_lock, lockfile, sources
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph, is_refreshed
-from pipelines.runtime.storage import remote_config
+from pipelines.runtime.storage import remote_config, user_files
 from pipelines.runtime.storage.cache import Cache, remote_error, retry
 from pipelines.support.errors import VSRError
 
@@ -71,6 +71,7 @@ def pull(root: Path, graph: Graph, stages: Collection[str], *, first: bool = Fal
             if not known[name].changed():
                 left.remove(name)
                 continue
+            user_files.check(root, user_files.replaced_outputs(known[name]))
             if _pull_locked(repo, known[name]) or _pull_cached(repo, known[name]):
                 print(f"[{name}] downloaded", flush=True)
                 left.remove(name)
@@ -196,7 +197,9 @@ def pull_results(root: Path) -> list[str]:
     """
     with closing(StageGraph(root)) as graph:
         finished = lockfile.read(root).keys() & graph.needs.keys()
-    stages = sorted(name for name in finished if kind_of(name).is_result)
+        stages = sorted(name for name in finished if kind_of(name).is_result)
+        for stage in map(graph.stage, stages):
+            user_files.check(root, user_files.replaced_outputs(stage))
     if stages:
         with chdir(root), open_repo(root) as repo:
             retry(partial(repo.pull, stages, force=True))

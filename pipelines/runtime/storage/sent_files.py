@@ -74,7 +74,8 @@ def needed(root: Path, further_code: Iterable[Path] = ()) -> Needed:
         read.add(Path(os.path.relpath(source, root)))
         read |= read_paths.files_read_by(source, root, values)
 
-    sent, withheld = set(), set()
+    sent: set[Path] = set()
+    withheld: set[Path] = set()
     for path in read:
         is_file = named_files.is_users(path, root, loaded) and (root / path).is_file()
         if is_file and "__pycache__" not in path.parts:

@@ -2,6 +2,7 @@
 
 Read `atomic.py` first: it publishes an output completely or not at all.
 
+- `ownership.py` remembers which files of a folder we wrote, and refuses to replace any other.
 - `digests.py` hashes files. `checks.py` makes sure that a stage checks each stored file only once.
 - `downloads.py` fetches files over HTTP, and resumes an interrupted download.
 - `shared_lock.py` is a lock that many processes hold at once. Exclusive locks are filelock's.

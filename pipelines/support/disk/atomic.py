@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
+from pipelines.support.disk import ownership
 from pipelines.support.machine.system import POSIX
 
 MAX_NAME_BYTES = 200
@@ -69,7 +70,9 @@ _RECORD = ".made_from"
 
 
 @contextmanager
-def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
+def atomic_folder(
+    path: Path, made_from: str | None = None, *, is_new: bool = False
+) -> Iterator[Path]:
     """Yield a temporary folder, which replaces `path` if the block ends without an error.
 
     If `path` is an empty folder that cannot be replaced (a mount point, a link, or inside a
@@ -80,6 +83,10 @@ def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
         made_from: a description of all inputs, to make the block resumable. Its files are then kept
             after an interruption or a full disk, and the next call with the same description yields
             the folder with them; the last file written may be incomplete.
+        is_new: whether `path` must still be empty or missing at the end, as a command's destination.
+
+    Raises:
+        VSRError: `path` has a file that we did not write; see `ownership.py`.
     """
     in_place = _cannot_be_replaced(path)
     building = path / ".partial" if in_place else temporary_path(path, ".partial")
@@ -97,7 +104,10 @@ def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
         if made_from is None or failed or all(file == record for file in building.iterdir()):
             shutil.rmtree(building, ignore_errors=True)
         raise
+    if is_new:
+        ownership.refuse(path, ownership.names_in(path))
     record.unlink(missing_ok=True)
+    ownership.before_replacing(path, building)
     if in_place:
         for file in sorted(building.iterdir()):
             replace(file, path / file.name)

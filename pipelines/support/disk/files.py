@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
 
-from pipelines.support.disk import atomic
+from pipelines.support.disk import atomic, ownership
 
 
 class Remote(Protocol):
@@ -118,6 +118,7 @@ def outgoing(path: Path, previous: Path | None = None) -> Iterator[Path]:
 
 def publish(draft: Path, path: Path, previous: Path | None) -> None:
     """Rename a finished file or folder to `path`, and what was there to `previous`, if given."""
+    ownership.before_replacing(path, draft)
     if previous and path.exists():
         path.replace(previous)
     shutil.rmtree(path, ignore_errors=True)

@@ -129,6 +129,8 @@ def export(
         raise VSRError(str(error)) from error
     target.parent.mkdir(parents=True, exist_ok=True)
     files = {target: main} | ({first_file(target): main.first} if main.first else {})
+    if main.first and first_file(target).exists():
+        raise VSRError(f"{first_file(target)} already exists: choose another name.")
     drafts = {path: path.with_name(f".{path.name}.{os.getpid()}.partial") for path in files}
     try:
         for path, part in files.items():

@@ -16,6 +16,9 @@ from pipelines.support.errors import VSRError
 MARK = ".unfinished"
 """The journal file, a `Begun` as JSON. It stays in DST until all clips of a folder are restored."""
 
+OPTIONS = ".restored"
+"""The file that stays in a folder of clips, with a digest of the weights and options that made them."""
+
 Comparison = dict[str, object]
 """A clip's entry in the --report file: how it compares with its source and how it was restored."""
 
@@ -53,6 +56,7 @@ class Journal:
         self._destination = destination
         self._report = report
         self._clip_names: list[str] = []
+        self._options = ""
         self._previous_run = begun_in(destination)
         self._this_run = Begun(made_from={}, compared={}, report=report_path)
         if report and report.exists() and report_path != self._previous_run["report"]:
@@ -80,7 +84,7 @@ class Journal:
             output_size: returns the (height, width) of a clip's restored frames.
 
         Raises:
-            VSRError: a target exists and cannot be reused; or see `check_destination`.
+            VSRError: DST has clips of other options, or a target exists and cannot be reused; or see `check_destination`.
         """
         self._clip_names = list(clips)
         self._this_run["made_from"] = {
@@ -88,6 +92,12 @@ class Journal:
             for name, clip in clips.items()
             if not clip.alone
         }
+        self._options = hashlib.sha256(json.dumps([identity, repr(writing)]).encode()).hexdigest()
+        if self._this_run["made_from"] and self._has_clips_of_other_options():
+            raise VSRError(
+                f"{self._destination} already exists: choose another name, or repeat the weights "
+                "and options with which its clips were restored."
+            )
         unchanged = self._unchanged_clips(clips, writing)
         targets = check_destination(self._destination, clips, writing, output_size, unchanged)
         self._this_run["compared"] = {
@@ -101,6 +111,8 @@ class Journal:
     def recording(self) -> Iterator[None]:
         """Keep the journal file in DST during the block, then write the report, even on failure."""
         with marked_unfinished(self._destination, self._this_run):
+            if self._this_run["made_from"]:
+                write(self._destination / OPTIONS, self._options.encode())
             try:
                 yield
             finally:
@@ -115,17 +127,21 @@ class Journal:
         if not clip.alone:
             mark(self._destination, self._this_run)
 
+    def _has_clips_of_other_options(self) -> bool:
+        file = self._destination / OPTIONS
+        has_clips = any(self._destination.glob("[!.]*"))
+        return has_clips and file.is_file() and file.read_text() != self._options
+
     def _unchanged_clips(self, clips: Mapping[str, Footage], writing: Writing) -> frozenset[str]:
         """The names of the clips whose output, if it exists in DST, need not be restored again.
 
         After an interrupted run, these are the clips with the same digest as then. A completed run
-        leaves no digests, so a clip then counts if its output is at least as new as its source
-        files. If that holds for every clip, none counts: no clip was added to SRC, so the command
-        was repeated, probably with other options.
+        leaves only `OPTIONS`, so a clip then counts if its output is at least as new as its source
+        files. If that holds for every clip, none counts: the command has nothing to add.
         """
         digests = self._this_run["made_from"]
         previous_digests = self._previous_run["made_from"]
-        if previous_digests or not digests:
+        if previous_digests or not digests or not (self._destination / OPTIONS).is_file():
             return frozenset(
                 name for name, digest in digests.items() if digest == previous_digests.get(name)
             )
@@ -182,7 +198,8 @@ def marked_unfinished(destination: Path, begun: Begun) -> Iterator[None]:
         mark(destination, begun)
         yield
     except BaseException:
-        if all(entry.name == MARK for entry in destination.iterdir()):
+        if all(entry.name in (MARK, OPTIONS) for entry in destination.iterdir()):
+            (destination / OPTIONS).unlink(missing_ok=True)
             (destination / MARK).unlink(missing_ok=True)
             if created:
                 destination.rmdir()

@@ -18,11 +18,12 @@ from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
 from pipelines.clips.media.destination import lost_metadata
 from pipelines.support.console.progress import Progress
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage.estimate import announce, forecast
 from pipelines.tools.footage.folders import each_clip
 from pipelines.tools.footage.inputs import open_lr
-from pipelines.tools.footage.journal import Comparison, Journal, file_stamp
+from pipelines.tools.footage.journal import Comparison, Journal
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.on_cluster import ClusterRestorer, Workers
 from pipelines.tools.footage.options import FileOptions
@@ -129,7 +130,7 @@ def _identity(model: Model, options: FileOptions) -> dict[str, object]:
     """
     key = {name: value for name, value in asdict(options).items() if name not in UNCHANGED_FRAMES}
     key |= {
-        "weights": model.checkpoint and file_stamp(model.checkpoint),
+        "weights": model.checkpoint and digests.sha256(model.checkpoint),
         "method": model.method,
         "prompt": model.prompt,
         "device": model.device,

@@ -21,7 +21,7 @@ from pipelines.report.render import player
 from pipelines.report.render.player import Preview
 from pipelines.runtime.scheduler.repro import repro
 from pipelines.support import checkout, settings
-from pipelines.support.disk import atomic
+from pipelines.support.disk import atomic, ownership
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.tools.diagnosis.diagnose import diagnose
@@ -187,6 +187,8 @@ def _restore_sample(
     models = {name: load(_weights_file(root, name), device=device) for name in names}
     preview = player.read(root)
     if preview is None or preview.made_from != side_by_side.made_from(sample, models, scale):
+        frames = partial(ownership.named_like, r"\d+/\d+\.jpg")
+        ownership.reserve(root, root / player.FOLDER, frames)
         with limit_threads(machine.cores()), atomic.atomic_folder(root / player.FOLDER) as folder:
             preview = side_by_side.restore_excerpt(sample, models, scale, folder)
     return preview

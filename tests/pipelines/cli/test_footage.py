@@ -415,7 +415,7 @@ def test_a_folder_keeps_finished_clips_and_their_comparison(vsr: Vsr, tmp_path: 
     assert (
         list(again) == ["d", "a", "b", "c"] and {name: again[name] for name in compared} == compared
     )
-    assert {path.name for path in out.iterdir()} == {"a", "b", "c", "d.mp4"}
+    assert {path.name for path in out.iterdir()} == {".restored", "a", "b", "c", "d.mp4"}
 
 
 # ---------------------------------------------------------------- export

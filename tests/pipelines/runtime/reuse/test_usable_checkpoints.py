@@ -93,10 +93,10 @@ def test_a_longer_cosine_starts_again_and_the_plan_says_why():
 
 def test_cleaning_keeps_the_checkpoint_of_a_point(tmp_path, monkeypatch):
     monkeypatch.setattr(lineage, "run_keys", lambda root: (set(), set()))
-    point, stale = tmp_path / lineage.WORK / "point", tmp_path / lineage.WORK / "stale"
+    point, stale = tmp_path / lineage.WORK / "point", tmp_path / lineage.WORK / ("0" * 16)
     for folder in point, stale:
         folder.mkdir(parents=True)
         (folder / "last.pt").touch()
     label_of(PaperPipeline(), point="rate-1").write(point)
-    assert [removed.key for removed in cleanup.clean(tmp_path)] == ["stale"]
+    assert [removed.key for removed in cleanup.clean(tmp_path)] == [stale.name]
     assert cleanup.interrupted_points(tmp_path) == {point: "rate-1"}

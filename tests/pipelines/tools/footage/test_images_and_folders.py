@@ -77,3 +77,6 @@ def test_a_broken_clip_stops_no_other_and_a_grown_folder_is_continued(vsr, tmp_p
         assert done.code == 0 and "clips are already in" in done.err and (out / name).is_file()
     assert (out / "a.mp4").stat().st_mtime_ns == written
     assert "already exists" in error(vsr("restore", source, out, *BICUBIC))
+    shutil.copyfile(source / "a.mp4", source / "d.mp4")
+    other = vsr("restore", source, out, "--method", "bicubic", "--scale", "3")
+    assert "repeat the weights and options" in error(other) and not (out / "d.mp4").exists()

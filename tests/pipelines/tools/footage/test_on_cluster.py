@@ -78,7 +78,7 @@ class Relaying(InProcess):
 
 
 def contents(folder):
-    return {file.relative_to(folder): file.read_bytes() for file in folder.rglob("*.*")}
+    return {file.relative_to(folder): file.read_bytes() for file in folder.rglob("[!.]*.*")}
 
 
 @pytest.mark.parametrize(

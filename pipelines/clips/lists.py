@@ -2,23 +2,14 @@
 
 from __future__ import annotations
 
-import codecs
 import logging
 import re
 
 from pipelines.clips.places import Place
 from pipelines.support import limits
+from pipelines.support.text import decode, visible
 
 log = logging.getLogger(__name__)
-
-_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),  # before UTF-16, whose mark is its first half
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-_INVISIBLE = re.compile("[\ufeff\u200b\x00\x1a]")
-"""Byte order marks (also inside concatenated files), zero-width spaces, NULs and DOS's EOF."""
 
 
 def numbered_clips(place: Place, name: str) -> list[str]:
@@ -58,27 +49,9 @@ def paths(place: Place, name: str) -> list[str]:
 def _lines(place: Place, name: str) -> list[str]:
     data = place.head(name, limits.LIST_BYTES.most + 1)
     limits.LIST_BYTES.check(len(data), f"the list {place / name} is too long")
-    return visible(decode(data)).splitlines()
-
-
-def visible(text: str) -> str:
-    """A text without the invisible characters that editors and concatenated files leave in it."""
-    return _INVISIBLE.sub("", text)
+    return visible(decode(data, name, "replace")).splitlines()
 
 
 def clean_path(text: str) -> str:
     """A path with single forward slashes, and without `./` before it or a slash after it."""
     return re.sub(r"[\\/]+", "/", text).removeprefix("./").rstrip("/")
-
-
-def decode(data: bytes) -> str:
-    """Decode a text file in UTF-8, UTF-16 or UTF-32. Invalid bytes become U+FFFD."""
-    return data.decode(encoding_of(data), "replace")
-
-
-def encoding_of(data: bytes) -> str:
-    """The encoding of a text file by its first bytes: UTF-16, UTF-32, or else UTF-8."""
-    encoding = next((encoding for mark, encoding in _MARKS if data.startswith(mark)), None)
-    if encoding is None and b"\0" in data[:2]:  # UTF-16 without a mark
-        encoding = "utf-16-be" if data[0] == 0 else "utf-16-le"
-    return encoding or "utf-8"

@@ -72,11 +72,8 @@ def read(path: Path) -> dict[str, object]:
         ) from error
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
-        encoding = "utf-16" if error.object.startswith((b"\xff\xfe", b"\xfe\xff")) else "latin1"
-        raise VSRError(
-            f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f {encoding} "
-            "-t utf-8`."
-        ) from error
+        # DVC reads these files too, and in no other encoding.
+        raise VSRError(f"{path} is not UTF-8 at line {line}: save it as UTF-8.") from error
     except RecursionError as error:
         raise VSRError(
             f"{path} is nested too deeply, or an alias contains itself: write it out."

@@ -9,5 +9,5 @@ the `VSR_*` environment variables.
 - `importing/` loads a user's classes, and `checkout.py` locates our own code and the workspace.
 
 The other files are small and stand alone: `arguments.py`, `colour.py`, `limits.py`, `patching.py`,
-`psnr.py` and `spreadsheets.py`.
+`psnr.py`, `spreadsheets.py` and `text.py`.
 """

@@ -1,14 +1,35 @@
-"""Keeps spreadsheets from interpreting names in CSV files as formulas."""
+"""Reads the header of CSV files from spreadsheets, and writes CSV files that are safe to open."""
 
 from __future__ import annotations
 
+import csv
 import re
+from collections.abc import Collection
 from typing import TypeVar
+
+from pipelines.support.text import visible
 
 T = TypeVar("T")
 
 _FORMULA = re.compile(r"\s*[=+\-@＝＋－＠]|[\t\r\n]")
 _NUMBER = re.compile(r"[+-]?\d+(\.\d*)?([eE][+-]?\d+)?")
+
+
+def header(line: str, *columns: Collection[str]) -> tuple[str, list[str]] | None:
+    """The separator and the headings, in lower case, of a CSV line that names all the `columns`.
+
+    Each column is given by the headings that it may have. Returns None for any other line. The
+    separator is the one that gives these headings. pandas guesses it from the first line, and so
+    fails on a table with a title or with Excel's `sep=;` above its header.
+    """
+    # The slice keeps a long line of another format within the limit of `csv`.
+    text = visible(line[: csv.field_size_limit()]).casefold()
+    for separator in ",;\t|":
+        cells = next(csv.reader([text], delimiter=separator, skipinitialspace=True), [])
+        headings = [cell.strip() for cell in cells]
+        if not any(set(column).isdisjoint(headings) for column in columns):
+            return separator, headings
+    return None
 
 
 def as_text(value: T) -> T | str:

@@ -19,6 +19,7 @@ from pipelines.clips.corpora.source_clips import SourceClip, for_each, listed
 from pipelines.clips.video.images import PICTURES
 from pipelines.params.corpora import BESIDE, Captioned, Corpus
 from pipelines.support.errors import VSRError
+from pipelines.support.text import decode, visible
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +68,7 @@ def report(name: str, corpus: Corpus, clips: Sequence[SourceClip]) -> None:
 
 def tidy(text: str) -> str:
     """A caption on one line, in one spelling whichever editor or system has saved it."""
-    return unicodedata.normalize("NFC", " ".join(lists.visible(text).split()))
+    return unicodedata.normalize("NFC", " ".join(visible(text).split()))
 
 
 def _from_files(clips: Sequence[SourceClip], place: places.Place) -> dict[str, str]:
@@ -87,7 +88,7 @@ def _from_files(clips: Sequence[SourceClip], place: places.Place) -> dict[str, s
         for stem in map(_composed, (path.name, _without_suffix(path.name))):
             if stem in present:
                 folder, file = folder_at(path.parent), present[stem]
-                return tidy(table.decode(folder.read(file), str(folder / file)))
+                return tidy(decode(folder.read(file), str(folder / file)))
         return ""
 
     captions = for_each(caption_of, clips, concurrently=True)
@@ -131,7 +132,7 @@ def _spellings(cell: str) -> Iterator[tuple[int, str]]:
     A table may give a path from any folder above the corpus. So each spelling comes with the number
     of leading folders that it skips.
     """
-    parts = lists.clean_path(_composed(lists.visible(cell).strip())).split("/")
+    parts = lists.clean_path(_composed(visible(cell).strip())).split("/")
     for skipped in range(len(parts)):
         path = "/".join(parts[skipped:])
         for spelling in path, _without_suffix(path):

@@ -6,17 +6,18 @@ import csv
 import io
 from collections.abc import Iterator, Sequence
 from itertools import islice
+from json import detect_encoding
 from typing import NamedTuple
 
-from pipelines.clips import lists
 from pipelines.params.corpora import CaptionColumns
+from pipelines.support import spreadsheets
 from pipelines.support.errors import VSRError
+from pipelines.support.text import decode, visible
 
 CLIP_COLUMNS = ("video", "clip", "file", "filename", "file_name", "path", "image", "name")
 CAPTION_COLUMNS = ("caption", "text", "prompt", "description")
 """The headings that are looked for, in this order, unless a corpus has `caption_columns`."""
 
-_DELIMITERS = ",;\t|"
 _HEADER_LINES = 20
 """The header is looked for in this many lines, because a title may stand above it."""
 
@@ -56,7 +57,8 @@ def rows(data: bytes, name: str, columns: CaptionColumns | None) -> Iterator[Row
     """
     if data.startswith(_WORKBOOKS):
         raise VSRError(f"{name} is not a text file: save the table as CSV in UTF-8.")
-    lines = io.TextIOWrapper(io.BytesIO(data), lists.encoding_of(data), newline="")
+    # Decoded line by line, so that a large table is not in memory twice.
+    lines = io.TextIOWrapper(io.BytesIO(data), detect_encoding(data), newline="")
     try:
         header = _find_header(list(islice(lines, _HEADER_LINES)), name, columns)
         lines.seek(0)
@@ -66,52 +68,27 @@ def rows(data: bytes, name: str, columns: CaptionColumns | None) -> Iterator[Row
         raise
 
 
-def decode(data: bytes, name: str) -> str:
-    """The text of the file `name`, given its bytes in UTF-8, UTF-16 or UTF-32.
-
-    Raises:
-        VSRError: it has another encoding. A guess at that could change a caption unnoticed.
-    """
-    encoding = lists.encoding_of(data)
-    try:
-        return data.decode(encoding)
-    except UnicodeDecodeError as error:
-        before = data[: error.start].decode(encoding, "replace")
-        line = len(f"{before}.".splitlines())
-        raise VSRError(
-            f"line {line} of {name} is not in {encoding.upper()}: save the file in UTF-8."
-        ) from error
-
-
 def _find_header(lines: Sequence[str], name: str, columns: CaptionColumns | None) -> _Header:
-    of_clip = (columns.clip,) if columns else CLIP_COLUMNS
-    of_caption = (columns.caption,) if columns else CAPTION_COLUMNS
+    of_clip = (columns.clip.casefold(),) if columns else CLIP_COLUMNS
+    of_caption = (columns.caption.casefold(),) if columns else CAPTION_COLUMNS
     for number, line in enumerate(lines, 1):
-        for delimiter in _DELIMITERS:
-            # The slice keeps a long line of another format within the limit of `csv`.
-            text = lists.visible(line[: csv.field_size_limit()])
-            cells = next(csv.reader([text], delimiter=delimiter, skipinitialspace=True), [])
-            headings = [cell.strip().casefold() for cell in cells]
-            clip, caption = _place(of_clip, headings), _place(of_caption, headings)
-            if clip is None or caption is None:
-                continue
-            for place in clip, caption:
-                if headings.count(headings[place]) > 1:
-                    raise VSRError(f"{name} has two columns {cells[place]!r}: remove one.")
-            return _Header(number, delimiter, len(_filled(cells)), clip, caption)
-    first = lists.visible(lines[0]).strip()[:60] if lines else ""
+        if found := spreadsheets.header(line, of_clip, of_caption):
+            delimiter, headings = found
+            clip, caption = _place(of_clip, headings, name), _place(of_caption, headings, name)
+            return _Header(number, delimiter, len(_filled(headings)), clip, caption)
+    first = visible(lines[0]).strip()[:60] if lines else ""
     raise VSRError(
         f"{name} begins with {first!r}, and has no header with the columns {of_clip[0]!r} and "
         f"{of_caption[0]!r}: add one, or give its headings in `caption_columns`."
     )
 
 
-def _place(wanted: Sequence[str], headings: list[str]) -> int | None:
+def _place(wanted: Sequence[str], headings: list[str], name: str) -> int:
     """The place among the `headings` of the first of the `wanted` ones that is there."""
-    for heading in map(str.casefold, wanted):
-        if heading in headings:
-            return headings.index(heading)
-    return None
+    heading = next(heading for heading in wanted if heading in headings)
+    if headings.count(heading) > 1:
+        raise VSRError(f"{name} has two columns {heading!r}: remove one.")
+    return headings.index(heading)
 
 
 def _below(header: _Header, lines: Iterator[str], name: str) -> Iterator[Row]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import re
 import zipfile
 import zlib
 from collections.abc import Iterator, Mapping
@@ -12,9 +13,11 @@ from pathlib import Path, PurePosixPath
 from pydantic import TypeAdapter
 
 from pipelines.evaluation.results import Record
+from pipelines.support import spreadsheets
 from pipelines.support.checkout import VOTES
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
+from pipelines.support.text import decode, visible
 
 COLUMNS = ("viewer", "left", "right", "chosen")
 
@@ -162,21 +165,6 @@ def _holds_votes(file: Path) -> bool:
     return file.suffix.lower() in _TEXT
 
 
-def _rows(content: bytes) -> Iterator[tuple[int, list[str]]]:
-    """Yield the line number and the cells, in lower case, of each row of a CSV file that has any.
-
-    Spreadsheets save such a file as UTF-8 or UTF-16, with commas, semicolons or tabs.
-    """
-    has_utf16_mark = content[:2] in (b"\xff\xfe", b"\xfe\xff")
-    text = content.decode("utf-16" if has_utf16_mark else "utf-8-sig", "replace")
-    lines = text.lower().replace("\0", "?").splitlines()
-    reader = csv.reader(lines, delimiter=max(",;\t", key=text.count), skipinitialspace=True)
-    for row in reader:
-        cells = [cell.strip() for cell in row]
-        if any(cells) and not cells[0].startswith("sep="):  # Excel's hint at the separator
-            yield reader.line_num, cells
-
-
 def _parse(
     file: Path, content: bytes, stimuli: Mapping[str, Stimulus]
 ) -> Iterator[tuple[str, Vote]]:
@@ -184,16 +172,21 @@ def _parse(
 
     `stimuli` are the known videos by their `code`.
     """
-    rows = _rows(content)
-    _, header = next(rows, (0, []))
-    if not {*COLUMNS} <= {*header}:
+    lines = decode(content, str(file), "replace").lower().splitlines()
+    # Spreadsheets add empty rows, and Excel a hint at the separator.
+    lines = ["" if re.fullmatch(r'[\s,;"]*(sep=.*)?', line) else visible(line) for line in lines]
+    found = spreadsheets.header(next(filter(None, lines), ""), *([name] for name in COLUMNS))
+    if found is None:
         raise VSRError(
             f"{file} lacks the columns {', '.join(COLUMNS)}: give the file that the page saved."
         )
-    for number, row in rows:
-        if row == header:  # several files were joined into one
+    separator, header = found
+    reader = csv.reader(lines, delimiter=separator, skipinitialspace=True)
+    for cells in reader:
+        row = [cell.strip() for cell in cells]
+        if not any(row) or row == header:  # it comes again where files were joined
             continue
-        where = f"{file}, line {number},"
+        where = f"{file}, line {reader.line_num},"
         by_column = dict(zip(header, row, strict=False))
         viewer, left, right, chosen = (by_column.get(column, "") for column in COLUMNS)
         if not viewer or chosen not in ("left", "right"):

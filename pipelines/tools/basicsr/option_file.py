@@ -9,8 +9,8 @@ from typing import Any
 
 import yaml
 
-from pipelines.clips.lists import decode
 from pipelines.support.errors import VSRError
+from pipelines.support.text import decode, visible
 
 MAX_BYTES = 1_000_000
 MAX_VALUES = 100_000
@@ -95,8 +95,7 @@ def _text(path: Path) -> str:
     if len(data) > MAX_BYTES:
         raise VSRError(f"{path} has more than {MAX_BYTES:,} bytes: give an option file.")
     # Web pages and word processors add these. YAML would take them for part of a key or value.
-    text = re.sub("[\ufeff\u200b\x1a]", "", decode(data))
-    return text.replace("\xa0", " ")
+    return visible(decode(data, str(path), "replace")).replace("\xa0", " ")
 
 
 def _values(options: object) -> Iterator[object]:

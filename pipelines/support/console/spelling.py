@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 from collections.abc import Iterable
 
 SHORTEST = 3
@@ -22,45 +23,24 @@ def likely_meant(name: str, known: Iterable[str]) -> str | None:
     some letters, such as `eps` and `betas`, are no typos of each other.
     """
     typed = name.lower()
-    # Of equally close names the last wins, so a number that is too high gets the highest.
-    names = sorted(known, reverse=True)
-    typos = [other for other in names if _is_typo(typed, other.lower())]
+    names = {other.lower(): other for other in sorted(known)}
+    slips = 2 if len(typed) >= LONG else 1
+    candidates = [other for other in names if _may_be_meant(typed, other, slips)]
+    # Each slip takes at most one letter from those that the two names share.
+    cutoff = (len(typed) - slips) / len(typed) if candidates else 1
+    # Of equally close names the last comes first, so a number that is too high gets the highest.
+    typos = difflib.get_close_matches(typed, candidates, n=5, cutoff=cutoff)
+    swapped = [other for other in typos if sorted(other) == sorted(typed)]
     if typos:
-
-        def distance(other: str) -> tuple[int, bool]:
-            # With equally many slips, swapped letters are likelier than different ones.
-            return _slips(typed, other.lower()), sorted(typed) != sorted(other.lower())
-
-        return min(typos, key=distance)
-    completions = [other for other in names if other.lower().startswith(typed)]
+        return names[(swapped or typos)[0]]
+    completions = [names[other] for other in names if other.startswith(typed)]
     if len(typed) >= SHORTEST_BEGINNING and len(completions) == 1:
         return completions[0]
     return None
 
 
-def _is_typo(typed: str, known: str) -> bool:
-    """Whether two names in lower case differ by no more slips than their length allows."""
-    if typed == known:
-        return True
-    if len(typed) < SHORTEST:
-        return False
-    if len(typed) <= SHORT and typed[0] != known[:1] and sorted(typed) != sorted(known):
-        return False
-    allowed = 2 if len(typed) >= LONG else 1
-    return abs(len(typed) - len(known)) <= allowed and _slips(typed, known) <= allowed
-
-
-def _slips(one: str, other: str) -> int:
-    """The fewest slips that turn one text into the other: their optimal string alignment distance."""
-    # table[i][j] is the distance between one[:i] and other[:j].
-    table = [list(range(len(other) + 1))]
-    for i in range(1, len(one) + 1):
-        row = [i]
-        for j in range(1, len(other) + 1):
-            replaced = table[i - 1][j - 1] + (one[i - 1] != other[j - 1])
-            fewest = min(replaced, table[i - 1][j] + 1, row[j - 1] + 1)
-            if i > 1 and j > 1 and one[i - 2 : i] == other[j - 2 : j][::-1]:
-                fewest = min(fewest, table[i - 2][j - 2] + 1)
-            row.append(fewest)
-        table.append(row)
-    return table[-1][-1]
+def _may_be_meant(typed: str, known: str, slips: int) -> bool:
+    """Rule out what difflib finds close although it is another word, such as `adamax` for `adam`."""
+    if len(typed) < SHORTEST or (len(typed) <= SHORT and typed[0] != known[:1]):
+        return bool(typed) and sorted(typed) == sorted(known)
+    return abs(len(typed) - len(known)) <= slips

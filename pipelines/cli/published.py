@@ -211,11 +211,11 @@ def _facts(name: str) -> _Facts:
 
 
 def _lines(facts: _Facts) -> list[str]:
-    from pipelines.support.disk.downloads import format_size
+    from humanize import naturalsize
 
     count, stored = facts["parameters"], facts["bytes"]
-    estimate = f"about {format_size(4 * count)}" if count else None
-    size = format_size(stored) if stored else estimate
+    estimate = f"about {naturalsize(4 * count)}" if count else None
+    size = naturalsize(stored) if stored else estimate
     about = [
         facts["licence"],
         size,

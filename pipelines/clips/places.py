@@ -292,26 +292,25 @@ class Bucket:
                     yield name
 
     def _get(self, name: str, **options: str) -> bytes:
+        import tenacity
         from botocore.exceptions import ClientError, HTTPClientError, IncompleteReadError
 
-        attempts_left = _ATTEMPTS
+        def read() -> bytes:
+            try:
+                response = _client().get_object(Bucket=self.name, Key=self._key(name), **options)
+            except ClientError as error:
+                if error.response.get("Error", {}).get("Code") == "InvalidRange":
+                    return b""  # a range of an empty object
+                raise
+            try:
+                return bytes(response["Body"].read())
+            except (HTTPClientError, IncompleteReadError) as error:
+                # botocore retries unanswered requests, but not responses that break off.
+                raise tenacity.TryAgain from error
+
+        attempts = tenacity.stop_after_attempt(_ATTEMPTS)
         with _faults(self, name):
-            while True:
-                attempts_left -= 1
-                try:
-                    body = _client().get_object(Bucket=self.name, Key=self._key(name), **options)[
-                        "Body"
-                    ]
-                except ClientError as error:
-                    if error.response.get("Error", {}).get("Code") == "InvalidRange":
-                        return b""  # a range of an empty object
-                    raise
-                try:
-                    return bytes(body.read())
-                except (HTTPClientError, IncompleteReadError):
-                    # botocore retries unanswered requests, but not responses that break off.
-                    if not attempts_left:
-                        raise
+            return tenacity.Retrying(stop=attempts, retry=tenacity.retry_never, reraise=True)(read)
 
     def _empty(self) -> VSRError:
         return VSRError(

@@ -6,14 +6,14 @@ The user sees the forecast before gigabytes are downloaded and hours are spent.
 from __future__ import annotations
 
 import json
-import math
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 import torch
+from humanize import natural_list, naturalsize
 from safetensors import safe_open
 from torch import nn
 from torch.nn import functional as F
@@ -28,6 +28,7 @@ from pipelines.restoring.passes import check_passes, windows
 from pipelines.restoring.restore import TILE_OVERLAP
 from pipelines.restoring.speed import PLAIN, Speed, running
 from pipelines.restoring.tiles import Size, tiles
+from pipelines.support.console.progress import format_duration
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cpu import free_memory
@@ -132,9 +133,9 @@ def _sentences(network: Network, job: Job, device: str, speed: Speed, loaded: in
     frames = sum(count for count, _ in job.clips)
     return [
         _downloads(network, part_bytes),
-        f"{network.name} needs {_size(weights)} for weights and {_size(memory)} for frames, "
-        f"counted in float32; {device} has {_size(free)} free{advice}.",
-        f"{network.name} takes {duration(operations / rate)} or more for {frames} frames: "
+        f"{network.name} needs {naturalsize(weights)} for weights and {naturalsize(memory)} for frames, "
+        f"counted in float32; {device} has {naturalsize(free)} free{advice}.",
+        f"{network.name} takes {format_duration(operations / rate)} or more for {frames} frames: "
         f"{operations / 1e9:,.0f} GMAC are counted, and a trial convolution on {device} did "
         f"{rate / 1e9:,.0f} per second.",
     ]
@@ -186,15 +187,13 @@ def _downloads(network: Network, sizes: Mapping[str, int]) -> str:
         name: source for name, source in sources.items() if pretrained.needs_download(name, source)
     }
     if not missing:
-        return (
-            f"{network.name} downloads nothing: its {_join_words(sources)} can be read from disk."
-        )
+        return f"{network.name} downloads nothing: its {natural_list(list(sources))} can be read from disk."
     locations = (
         f"{source.location} (licence {source.licence or 'not stated'})"
         for source in missing.values()
     )
-    size = _size(sum(sizes.get(name, 0) for name in missing))
-    return f"{network.name} downloads about {size} from huggingface.co: {_join_words(locations)}."
+    size = naturalsize(sum(sizes.get(name, 0) for name in missing))
+    return f"{network.name} downloads about {size} from huggingface.co: {natural_list(list(locations))}."
 
 
 def _rate(device: str, speed: Speed) -> float:
@@ -223,20 +222,3 @@ def _rate(device: str, speed: Speed) -> float:
 
 def _bytes(module: nn.Module) -> int:
     return 4 * sum(parameter.numel() for parameter in module.parameters())
-
-
-def _size(count: float) -> str:
-    return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{math.ceil(count / 1e6)} MB"
-
-
-def duration(seconds: float) -> str:
-    """Format a time roughly, e.g. as `40 s` or `3 h`."""
-    for unit, length in ("days", 86400), ("h", 3600), ("min", 60):
-        if seconds >= 2 * length:
-            return f"{seconds / length:.0f} {unit}"
-    return f"{seconds:.0f} s"
-
-
-def _join_words(words: Iterable[str]) -> str:
-    *first, last = words
-    return f"{', '.join(first)} and {last}" if first else last

@@ -14,7 +14,7 @@ class Backoff:
     """Says when to repeat work that keeps failing.
 
     The pause after a failure is twice `seconds` at first. It doubles with each further failure, up
-    to ten minutes.
+    to ten minutes. tenacity would sleep through it, and so hold up new work and the end of a run.
     """
 
     def __init__(self, seconds: float) -> None:

@@ -241,8 +241,9 @@ def test_frames_are_on_the_disk_once_and_no_rerun_has_written_into_the_cache(pro
 
 
 def test_the_plan_names_the_size_of_the_clips(project):
-    planned = float(re.search(r"Disk space: .*HR clips (\S+) MB", project.said)[1])
-    assert planned == round((project.root / SHARD).stat().st_size / 1e6, 1)
+    planned, prefix = re.search(r"Disk space: .*HR clips (\S+) ([kM])B", project.said).groups()
+    megabytes = float(planned) / (1000 if prefix == "k" else 1)
+    assert round(megabytes, 1) == round((project.root / SHARD).stat().st_size / 1e6, 1)
 
 
 def test_footage_that_has_outgrown_the_disk_stops_plain_dvc_before_it_writes(project):

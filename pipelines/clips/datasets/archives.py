@@ -13,8 +13,10 @@ from collections.abc import Callable
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import IO
 
+from humanize import naturalsize
+
 from pipelines.support import settings
-from pipelines.support.disk.downloads import check_room, format_size
+from pipelines.support.disk.downloads import check_room
 from pipelines.support.errors import VSRError
 
 LIMIT = settings.MAX_UNPACKED_GB.name
@@ -102,7 +104,7 @@ def _check_size(archive: Path, total: int) -> None:
     limit = settings.MAX_UNPACKED_GB.get()
     if total > limit * 1e9:
         raise VSRError(
-            f"{archive} would unpack to at least {format_size(total)}, more than the limit of "
+            f"{archive} would unpack to at least {naturalsize(total)}, more than the limit of "
             f"{limit:g} GB: if that is right, raise {LIMIT}."
         )
 

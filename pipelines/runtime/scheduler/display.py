@@ -23,9 +23,9 @@ from rich.table import Table
 from rich.text import Text
 
 from pipelines.runtime.dvc.stage_graph import Graph
-from pipelines.runtime.scheduler.plan import Times, duration, format_duration
+from pipelines.runtime.scheduler.plan import Times, duration
 from pipelines.support.console import status
-from pipelines.support.console.progress import format_clock
+from pipelines.support.console.progress import format_clock, format_duration
 
 SUMMARY_SECONDS = 60.0
 """Seconds between the summaries of `LineDisplay`."""

@@ -14,6 +14,7 @@ from pipelines.graph.kind import Role
 from pipelines.graph.registry import creates_by_training, kind_of
 from pipelines.graph.stage_name import StageName
 from pipelines.runtime.dvc.stage_graph import Graph
+from pipelines.support.console.progress import format_duration
 from pipelines.support.disk.atomic import write
 
 
@@ -112,16 +113,6 @@ def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
             (chain[need] for need in graph[stage]), default=0.0
         )
     return max(alone + (sum(seconds.values()) - alone) / jobs, max(chain.values(), default=0.0))
-
-
-def format_duration(seconds: float) -> str:
-    """A rounded duration such as `40 s`, `25 min` or `1 h 10 min`."""
-    if seconds < 60:
-        return f"{seconds:.0f} s"
-    hours, minutes = divmod(round(seconds / 60), 60)
-    if not hours:
-        return f"{minutes} min"
-    return f"{hours} h {minutes} min" if minutes else f"{hours} h"
 
 
 def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:

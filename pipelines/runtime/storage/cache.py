@@ -10,13 +10,14 @@ import json
 import logging
 import os
 import shutil
-import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 from uuid import uuid4
+
+import tenacity
 
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
@@ -24,12 +25,15 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:
     from dvc.repo import Repo
 
-T = TypeVar("T")
-
 log = logging.getLogger(__name__)
 
-RETRY_SECONDS = (1.0, 4.0)
-"""The pauses before the second and the last attempt at a transfer."""
+retry = tenacity.Retrying(
+    stop=tenacity.stop_after_attempt(3),
+    wait=tenacity.wait_exponential(exp_base=4),
+    before_sleep=tenacity.before_sleep_log(log, logging.DEBUG, exc_info=True),
+    reraise=True,
+)
+"""Calls a transfer again 1 s and 4 s after any error, since each kind of remote has its own."""
 
 _FOLDER = ".dir"
 """The suffix of a folder's MD5, under which DVC stores the list of its files."""
@@ -45,17 +49,6 @@ def md5_of(path: Path) -> str:
 def has_md5(path: Path, md5: str) -> bool:
     """Whether a file exists and has this MD5."""
     return path.is_file() and md5_of(path) == md5.removesuffix(_FOLDER)
-
-
-def retry(transfer: Callable[[], T]) -> T:
-    """Call `transfer` up to three times, and raise its last error if none succeeds."""
-    for seconds in RETRY_SECONDS:
-        try:
-            return transfer()
-        except Exception:  # each kind of remote has errors of its own
-            log.debug("a transfer failed, and is tried again", exc_info=True)
-            time.sleep(seconds)
-    return transfer()
 
 
 def remote_error(reason: object) -> VSRError:

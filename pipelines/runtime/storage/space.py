@@ -12,6 +12,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from humanize import naturalsize
+
 from pipelines import params
 from pipelines.clips.store import SHARD_BYTES
 from pipelines.graph import registry, sizes
@@ -25,7 +27,6 @@ from pipelines.runtime.storage import cache_copies, corpus_sizes, integrity
 from pipelines.runtime.storage.cache import Cache
 from pipelines.support import settings
 from pipelines.support.disk.digests import files_below
-from pipelines.support.disk.downloads import format_size
 from pipelines.support.errors import VSRError
 
 
@@ -179,13 +180,13 @@ def _describe(root: Path, needed: Estimate) -> str:
         parts["DVC's copies"] = sum(parts.values())
     amount = "unknown"
     if needed.peak:
-        amount = f"about {format_size(sum(parts.values()))}"
+        amount = f"about {naturalsize(sum(parts.values()))}"
         if parts:
-            listed = ", ".join(f"{content} {format_size(size)}" for content, size in parts.items())
+            listed = ", ".join(f"{content} {naturalsize(size)}" for content, size in parts.items())
             amount += f" ({listed})"
         if needed.peak > 1.05 * sum(parts.values()):
-            amount += f", and up to {format_size(needed.peak)} during the run"
-    line = f"Disk space: {amount}; {format_size(shutil.disk_usage(root).free)} are free."
+            amount += f", and up to {naturalsize(needed.peak)} during the run"
+    line = f"Disk space: {amount}; {naturalsize(shutil.disk_usage(root).free)} are free."
     if needed.uncounted:
         line += f" Not counted: {', '.join(dict.fromkeys(needed.uncounted))}."
     return line
@@ -201,8 +202,8 @@ def _check(root: Path, loaded: params.Params, needed: Estimate) -> None:
         if size > free:
             [(largest, _)] = needed.by_corpus.most_common(1)
             raise VSRError(
-                f"the run needs about {format_size(size)}, but the disk of {folder} has "
-                f"{format_size(free)} free: {_advice(root, loaded, largest, needed)}, or free some "
+                f"the run needs about {naturalsize(size)}, but the disk of {folder} has "
+                f"{naturalsize(free)} free: {_advice(root, loaded, largest, needed)}, or free some "
                 "space (see docs/disk.md)."
             )
 

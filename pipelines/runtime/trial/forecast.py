@@ -9,6 +9,8 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
+from humanize import naturalsize
+
 from pipelines import params
 from pipelines.graph import registry
 from pipelines.graph.kind import Entry, Unit
@@ -20,7 +22,8 @@ from pipelines.runtime.ledger import Work
 from pipelines.runtime.scheduler import plan, repro
 from pipelines.runtime.storage import cache_copies
 from pipelines.runtime.trial import sample
-from pipelines.support.disk.downloads import check_room, format_size
+from pipelines.support.console.progress import format_duration
+from pipelines.support.disk.downloads import check_room
 from pipelines.workspace import costs
 
 
@@ -105,7 +108,7 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
         gpus = sum(each.gpus for each in own)
         size = sum(each.size for each in own)
         print(
-            f"{kind:10}{len(own):7}{cores / 3600:12,.2f}{gpus / 3600:11,.2f}{format_size(size):>11}"
+            f"{kind:10}{len(own):7}{cores / 3600:12,.2f}{gpus / 3600:11,.2f}{naturalsize(size):>11}"
         )
     alone = {name: each.seconds for name, each in estimates.items()}
     seconds = max(
@@ -114,24 +117,24 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
         gpus / max(1, cluster.gpus),
     )
     print(
-        f"\nDuration:   {plan.format_duration(seconds)} on {cluster.cores} cores and {cluster.gpus} GPUs, with --jobs {cluster.jobs}"
+        f"\nDuration:   {format_duration(seconds)} on {cluster.cores} cores and {cluster.gpus} GPUs, with --jobs {cluster.jobs}"
     )
     copies = cache_copies.copies(root)
     # A stage holds its clips twice while it joins them to shards, before DVC copies them.
     peak = max(copies * size, size + max(each.size for each in estimates.values()))
     print(
-        f"This disk:  up to {format_size(peak)}; {format_size(shutil.disk_usage(root).free)} are free"
+        f"This disk:  up to {naturalsize(peak)}; {naturalsize(shutil.disk_usage(root).free)} are free"
     )
     if copies > 1:
         print(f"            {cache_copies.ADVICE}")
-    print(f"DVC remote: {format_size(size)}")
+    print(f"DVC remote: {naturalsize(size)}")
     read = max((_read_by(name, graph, estimates) for name in schedules), default=0.0)
     for node, capacity in cluster.caches.items():
         advice = ""
         if read > capacity:
             advice = "; it would fetch them again and again, so give it a larger disk"
         print(
-            f"{node}: a training reads up to {format_size(read)} of clips, and its cache holds {format_size(capacity)}{advice}"
+            f"{node}: a training reads up to {naturalsize(read)} of clips, and its cache holds {naturalsize(capacity)}{advice}"
         )
     made = sum(_size(root, entry) for entry in entries.values())
     check_room(root, round(copies * (size - made)), "the rest of the run")

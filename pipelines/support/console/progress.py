@@ -10,6 +10,7 @@ from threading import Event, Thread
 from types import TracebackType
 from typing import TypeVar
 
+from humanize import naturalsize
 from rich.console import Console
 from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as Bar
@@ -138,15 +139,25 @@ class Progress:
         line = f"{self._label}: {self._counts()}, {seconds:.0f} s"
         if left := self._left():
             line += f"  {left}"
+        print(status.attach(line, self._status(seconds)), file=sys.stderr, flush=True)
+
+    def _status(self, seconds: float) -> status.Status:
         summary = f"{self._done}/{self._clips} clips, {self._frames} frames"
         if self._frames and round(seconds):
             summary += f", {self._frames / seconds:.1f} frames/s"
-        facts = status.Status(
-            done=self._done / max(1, self._clips),
-            seconds_left=self._seconds_left(),
-            summary=summary,
-        )
-        print(status.attach(line, facts), file=sys.stderr, flush=True)
+        done = self._done / max(1, self._clips)
+        return status.Status(done=done, seconds_left=self._seconds_left(), summary=summary)
+
+
+class Download(Progress):
+    """The progress of one file, whose bytes are counted as `frames`."""
+
+    def _counts(self) -> str:
+        of_all = f" of {naturalsize(self._total)}" if self._total else ""
+        return naturalsize(self._frames) + of_all
+
+    def _status(self, seconds: float) -> status.Status:
+        return status.Status()  # it says nothing about the progress of the stage that downloads
 
 
 def made(frames: int) -> None:
@@ -177,3 +188,19 @@ def format_clock(seconds: float) -> str:
         if minutes < 60
         else f"{minutes // 60}:{minutes % 60:02d}:{rest:02d}"
     )
+
+
+def format_duration(seconds: float) -> str:
+    """A rounded duration such as `40 s`, `25 min`, `1 h 10 min` or `12 days`.
+
+    humanize calls 90 minutes either "2 hours" or "1 hour and 30 minutes", which is too rough for an
+    estimate, or too long for a line of progress.
+    """
+    if seconds < 60:
+        return f"{seconds:.0f} s"
+    hours, minutes = divmod(round(seconds / 60), 60)
+    if hours >= 100:
+        return f"{hours / 24:,.0f} days"
+    if not hours:
+        return f"{minutes} min"
+    return f"{hours} h {minutes} min" if minutes else f"{hours} h"

@@ -41,7 +41,8 @@ def _of_content(path: Path) -> str:
 def remembered(memory: Path) -> Iterator[Callable[[Path], str]]:
     """Yield a function like `sha256` whose cache persists in the JSON file `memory`.
 
-    The cache only saves time, so a damaged or unwritable file is ignored.
+    The cache only saves time, so a damaged or unwritable file is ignored. diskcache is not used,
+    because it unpickles what it finds, so a workspace from someone else could run code.
     """
     known: dict[str, list[int | str]] = {}
     with suppress(OSError, ValueError, TypeError):

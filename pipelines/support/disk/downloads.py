@@ -7,13 +7,12 @@ import logging
 import os
 import re
 import shutil
-import sys
-import time
-from collections.abc import Iterable, Iterator
 from html.parser import HTMLParser
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlencode, urljoin, urlsplit
+
+from humanize import naturalsize
 
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
@@ -23,14 +22,10 @@ if TYPE_CHECKING:  # imported when it is needed, to keep the start of commands a
 
 log = logging.getLogger(__name__)
 
-OFFLINE = settings.OFFLINE.name
-
 _CHUNK = 2**16
 _TIMEOUT = 30.0
 _PAGE = 2**20
 """The maximum number of bytes to read of a web page."""
-_INTERVAL = 10.0
-"""Seconds between progress lines when there is no terminal."""
 
 
 class Unreachable(Exception):
@@ -55,8 +50,7 @@ def fetch(url: str, file: Path) -> None:
     """
     import requests
 
-    if settings.OFFLINE.get() and urlsplit(url).hostname not in ("127.0.0.1", "localhost", "::1"):
-        raise Unreachable(f"{OFFLINE} is set")
+    check_allowed(url)
     file.touch()
     with requests.Session() as session:
         while True:
@@ -68,13 +62,10 @@ def fetch(url: str, file: Path) -> None:
                     raise Unreachable(_reason(error)) from error
 
 
-def format_size(count: float) -> str:
-    """Format a number of bytes, e.g. as `25 MB`, `34.3 GB` or `6.7 TB`."""
-    if count >= 1e12:
-        return f"{count / 1e12:,.1f} TB"
-    return (
-        f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.{1 if count < 1e7 else 0}f} MB"
-    )
+def check_allowed(url: str) -> None:
+    """Raise `Unreachable` if `VSR_OFFLINE` is set, unless `url` leads to this machine."""
+    if settings.OFFLINE.get() and urlsplit(url).hostname not in ("127.0.0.1", "localhost", "::1"):
+        raise Unreachable(f"{settings.OFFLINE.name} is set")
 
 
 def check_room(folder: Path, count: int, what: str) -> None:
@@ -85,12 +76,14 @@ def check_room(folder: Path, count: int, what: str) -> None:
     """
     if count > (free := shutil.disk_usage(folder).free):
         raise VSRError(
-            f"{what} needs {format_size(count)}, but the disk of {folder} has {format_size(free)} "
+            f"{what} needs {naturalsize(count)}, but the disk of {folder} has {naturalsize(free)} "
             "free: free some space or choose another disk, and run the command again."
         )
 
 
 def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> None:
+    from pipelines.support.console.progress import Download  # rich is slow to import
+
     downloaded = file.stat().st_size
     headers = {"Accept-Encoding": "identity"} | (
         {"Range": f"bytes={downloaded}-"} if downloaded else {}
@@ -122,39 +115,14 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
         length = response.headers.get("Content-Length", "")
         total = start + int(length) if length.isdecimal() else None
         check_room(file.parent, (total or 0) - downloaded, url)
-        size = (
-            f" ({format_size(total)}{f', from {format_size(start)} on' if start else ''})"
-            if total
-            else ""
-        )
-        log.info(f"downloading {url}{size}")
-        with file.open("ab" if start else "wb") as out:
-            out.writelines(_with_progress(itertools.chain([first], chunks), start, total))
-
-
-def _with_progress(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[bytes]:
-    """Pass the chunks through, showing a progress bar on a terminal, else periodic lines."""
-    from rich.console import Console
-    from rich.progress import (
-        BarColumn,
-        DownloadColumn,
-        Progress,
-        TimeRemainingColumn,
-        TransferSpeedColumn,
-    )
-
-    columns = BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn()
-    terminal = sys.stderr.isatty()
-    last_printed = time.monotonic()
-    with Progress(*columns, console=Console(file=sys.stderr), disable=not terminal) as bar:
-        task = bar.add_task("", total=total, completed=done)
-        for chunk in chunks:
-            yield chunk
-            done += len(chunk)
-            bar.update(task, completed=done)
-            if not terminal and time.monotonic() - last_printed > _INTERVAL:
-                last_printed = time.monotonic()
-                log.info(f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}")
+        log.info(f"downloading {url}")
+        with (
+            file.open("ab" if start else "wb") as out,
+            Download("downloaded", 1, total) as progress,
+        ):
+            progress.earlier(start)
+            for chunk in itertools.chain([first], chunks):
+                progress.frames(out.write(chunk))
 
 
 def _reason(error: requests.RequestException) -> str:

@@ -15,11 +15,11 @@ from itertools import islice
 
 from models.backbones.chunked import ChunkedNetwork
 from pipelines.clips.media import Footage
-from pipelines.restoring.forecast import duration
 from pipelines.restoring.restore import restore
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import fastest_precision
 from pipelines.restoring.tiles import Size
+from pipelines.support.console.progress import format_duration
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage.model import Model
 from pipelines.tools.footage.pieces import Pieces
@@ -58,7 +58,7 @@ def forecast(restorer: Restorer, clips: Sequence[tuple[Footage, Sizes]]) -> floa
     if pace * pixels > LONG_SECONDS:
         log.info(
             f"All {sum(clip.count for clip, _ in clips)} frames take about "
-            f"{duration(pace * pixels)} on {model.device}, plus encoding. Faster: "
+            f"{format_duration(pace * pixels)} on {model.device}, plus encoding. Faster: "
             f"{'; '.join(_faster(model))}."
         )
     return pace

@@ -354,7 +354,7 @@ def test_the_list_of_weights(vsr, server, monkeypatch):
     assert 'options: {"frames": 7}' in vsr("weights", "edvr_l_vimeo90k_bi").out
     shown = vsr("weights", "basicvsr_vimeo90k_bi_basicsr", "basicvsr_reds4").out
     for part in (
-        "Apache-2.0, about 25 MB, 6,291,311 parameters",
+        "Apache-2.0, about 25.2 MB, 6,291,311 parameters",
         "vid4/bi_x4 27.24 / 0.8251",
         "reds4/bi_x4 31.417 / 0.8909",
         "0 of 2",

@@ -20,9 +20,9 @@ from rich.console import Console
 
 from pipelines.runtime.scheduler import plan, repro
 from pipelines.runtime.scheduler.display import LineDisplay, RunningStage, TableDisplay
-from pipelines.runtime.scheduler.plan import Times, duration, format_duration, summary
+from pipelines.runtime.scheduler.plan import Times, duration, summary
 from pipelines.support.console import logs, status
-from pipelines.support.console.progress import Progress
+from pipelines.support.console.progress import Progress, format_duration
 from pipelines.training.monitoring.reporter import TrainingLog
 
 TRAIN, RESTORE, SCORE = (

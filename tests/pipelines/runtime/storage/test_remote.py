@@ -28,7 +28,7 @@ MD5 = hashlib.md5(b"s0\n").hexdigest()
 @pytest.fixture
 def clones(s3, tmp_path, monkeypatch):
     """Two repositories with the same stages and remote, of which none has run."""
-    monkeypatch.setattr(cache, "RETRY_SECONDS", (0, 0))
+    monkeypatch.setattr(cache.retry, "sleep", lambda seconds: None)
     head, empty = tmp_path / "head", tmp_path / "empty"
     stages = {
         name: {"cmd": f"mkdir {name} && echo {name} > {name}/a", "deps": ["in"], "outs": [name]}

@@ -123,13 +123,13 @@ def test_a_run_that_cannot_fit_is_refused_with_advice(root, monkeypatch, capsys)
     leave_free(monkeypatch, 2 * 3 * 20 * FRAME)
     space.announce(root, loaded, [INGEST, DEGRADE])
     assert capsys.readouterr().out == (
-        "Disk space: about 0.5 MB (HR clips 0.5 MB, LR clips 0.0 MB), and up to 1.0 MB during the "
-        "run; 1.0 MB are free.\n"
+        "Disk space: about 522.2 kB (HR clips 491.5 kB, LR clips 30.7 kB), and up to 983.0 kB "
+        "during the run; 983.0 kB are free.\n"
     )
     (root / ".dvc/config").write_text("[core]\nno_scm = true\n[cache]\ntype = copy\n")
     with pytest.raises(VSRError, match="needs about 1.0 MB.*`excerpts: .*` in corpora.own"):
         space.announce(root, loaded, [INGEST, DEGRADE])
-    assert "DVC's copies 0.5 MB" in capsys.readouterr().out
+    assert "DVC's copies 522.2 kB" in capsys.readouterr().out
     monkeypatch.setenv("VSR_CHECK_DISK", "0")
     space.announce(root, loaded, [INGEST, DEGRADE])
 

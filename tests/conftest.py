@@ -39,6 +39,7 @@ os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = (
 # Ray's dashboard asks the metadata services of clouds where it runs, even without usage statistics.
 # A closed port as the proxy keeps these requests on this machine.
 os.environ |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
+os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"  # it would ask huggingface.co even for a local hub
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
 
 prepare_process()

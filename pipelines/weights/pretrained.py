@@ -2,16 +2,14 @@
 
 A name has the form `owner/name[/subfolder]@revision`. It is looked up as `owner/name` in the
 folders of `VSR_WEIGHTS`, and otherwise downloaded to the cache file by file, so that neither unused
-parts nor pickled copies are fetched. The files have gigabytes, and huggingface_hub 2.4 restarts the
-download of an interrupted process, so they go through `downloads.fetch`, which resumes.
+parts nor pickled copies are fetched.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -21,27 +19,29 @@ from models.common import frozen
 from models.common.frozen import LAYOUTS, Source
 from pipelines import params
 from pipelines.params.base import HUB_NAME
-from pipelines.support.disk import atomic, digests, downloads, files
+from pipelines.support.disk import digests, downloads, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, Missing, folders
 
 INDEX, CARD = "model_index.json", "README.md"
 
+os.environ.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")
+
 
 @dataclass(frozen=True)
 class _Place:
-    """A local folder, and optionally the URL from which its missing files are downloaded."""
+    """A local folder, and the name on the hub from which its missing files come, if any."""
 
     location: str
     folder: Path
-    url: str | None = None
+    hub: re.Match[str] | None = None
 
     def local(self, name: str = "") -> Path:
         """The local path of a file, or of the whole folder if `name` is empty.
 
         Each node downloads hub files for itself, and copies all other files from the driver.
         """
-        return self.folder / name if self.url else files.local(self.folder / name)
+        return self.folder / name if self.hub else files.local(self.folder / name)
 
     def has(self, name: str) -> bool:
         """Whether a file exists here, after downloading it from the hub if necessary.
@@ -50,28 +50,41 @@ class _Place:
             Missing: the hub does not answer, or refuses the request.
         """
         target = self.folder / name
-        partial, absent = (
-            target.with_name(f".{target.name}.{state}") for state in ("partial", "absent")
-        )
-        if self.url is None or target.is_file() or absent.exists():
-            return self.local(name).is_file()
-        with _alone(target.parent):  # the workers of a node download once
-            if not target.is_file():
-                try:
-                    downloads.fetch(self.url + name, partial)
-                    atomic.replace(partial, target)
-                except downloads.Unreachable as error:
-                    if not partial.exists() or not partial.stat().st_size:
-                        partial.unlink(missing_ok=True)
-                    if str(error) != "HTTP 404":
-                        raise self.missing(
-                            f"{self.url + name} cannot be downloaded ({error})"
-                        ) from error
-                    # Remember the absence, so that later runs need no connection. But a repository
-                    # that has served no file yet may only be misspelt or unavailable.
-                    if any(file.name[0] != "." for file in self.folder.rglob("*.json")):
-                        absent.touch()
-        return target.is_file()
+        absent = target.with_name(f".{target.name}.absent")
+        if self.hub and not target.is_file() and not absent.exists():
+            self.folder.mkdir(parents=True, exist_ok=True)
+            with filelock.FileLock(self.folder / ".lock"):  # the workers of a node download once
+                is_absent = not target.is_file() and not self._download(self.hub, name)
+                # Remember the absence, so that later runs need no connection. But a repository
+                # that has served no file yet may only be misspelt or unavailable.
+                if is_absent and any(self.folder.rglob("*.json")):
+                    absent.touch()
+        return self.local(name).is_file()
+
+    def _download(self, hub: re.Match[str], name: str) -> bool:
+        """Download a file of this folder, and return False if the repository has none."""
+        import httpx2
+        from huggingface_hub import errors, hf_hub_download
+
+        endpoint = os.environ.get("HF_ENDPOINT", "https://huggingface.co").rstrip("/")
+        try:
+            downloads.check_allowed(endpoint)
+            hf_hub_download(
+                hub["repository"],
+                f"{hub['subfolder']}/{name}".lstrip("/"),
+                revision=hub["revision"],
+                local_dir=_downloaded(hub),
+                endpoint=endpoint,
+            )
+        except (downloads.Unreachable, httpx2.HTTPError, OSError, errors.XetDownloadError) as error:
+            cause = error.__cause__ or error
+            # A mirror may lack the header by which the library tells what was not found.
+            response = getattr(cause, "response", None)
+            if response is not None and response.status_code == 404:
+                return False
+            reason = str(cause).partition("\n")[0].rstrip(".")
+            raise self.missing(f"{name} cannot be downloaded from {endpoint} ({reason})") from error
+        return True
 
     def missing(self, cause: str) -> Missing:
         """Build the error for a pipeline that cannot be downloaded from the hub."""
@@ -85,11 +98,9 @@ class _Place:
         )
 
 
-@contextmanager
-def _alone(folder: Path) -> Iterator[None]:
-    folder.mkdir(parents=True, exist_ok=True)
-    with filelock.FileLock(folder / ".lock"):
-        yield
+def _downloaded(hub: re.Match[str]) -> Path:
+    """The folder of the cache that has the files of a repository at one revision."""
+    return downloads.cache() / "hub" / hub["repository"] / hub["revision"]
 
 
 def _place(location: str) -> _Place:
@@ -98,15 +109,11 @@ def _place(location: str) -> _Place:
         return _Place(location, params.ROOT / Path(location).expanduser())
     repository = hub_name["repository"]
     subfolder = hub_name["subfolder"].lstrip("/")
-    revision = hub_name["revision"]
-    *user_folders, cache = folders()
-    for folder in (each / repository / subfolder for each in user_folders):
+    for folder in (each / repository / subfolder for each in folders()[:-1]):
         configurations = {INDEX, *(layout.config for layout in LAYOUTS.values())}
         if any(files.local(folder / name).is_file() for name in configurations):
             return _Place(location, folder)
-    hub = os.environ.get("HF_ENDPOINT", "https://huggingface.co").rstrip("/")
-    url = f"{hub}/{repository}/resolve/{revision}/{subfolder}{'/' * bool(subfolder)}"
-    return _Place(location, cache / "hub" / repository / revision / subfolder, url)
+    return _Place(location, _downloaded(hub_name) / subfolder, hub_name)
 
 
 def _within(location: str, part: str) -> str:
@@ -143,8 +150,8 @@ def _locations(location: str) -> dict[str, str]:
             or frozen.class_of(_config(place.local(layout.config))) in layout.classes
         ):
             return {part: location}
-    if place.url and not single_part:
-        raise place.missing(f"{place.url} has neither {INDEX} nor config.json")
+    if place.hub and not single_part:
+        raise place.missing(f"the hub has neither {INDEX} nor config.json there")
     raise VSRError(
         f"{location} is neither a pipeline in the layout of diffusers, a folder with {INDEX}, nor "
         f"one of its parts ({', '.join(LAYOUTS)}): give a folder that `save_pretrained` wrote, or "
@@ -233,7 +240,7 @@ def locate(part: str, source: Source, whole: bool) -> Path:
         raise VSRError(
             f"{paths[0]} is not the {part} that the network was made with, its sha256 starts with "
             f"{actual[:12]}, not {source.sha256[:12]}: "
-            f"{'remove it, and it is downloaded again' if place.url else 'put the old file back'}."
+            f"{'remove it, and it is downloaded again' if place.hub else 'put the old file back'}."
         )
     return place.local() if whole else paths[-1].parent
 
@@ -241,15 +248,15 @@ def locate(part: str, source: Source, whole: bool) -> Path:
 def needs_download(part: str, source: Source) -> bool:
     """Whether `locate` would have to download the content of a part. Contacts no server."""
     place = _place(source.location)
-    return place.url is not None and frozen.contents(part, place.folder) is None
+    return place.hub is not None and frozen.contents(part, place.folder) is None
 
 
 def _files(part: str, place: _Place, whole: bool = True) -> list[Path]:
     """The local files of a part: its content if `whole` is set, then its configuration."""
     layout = LAYOUTS[part]
     if not place.has(layout.config):
-        if place.url:
-            raise place.missing(f"{place.url + layout.config} does not exist")
+        if place.hub:
+            raise place.missing(f"the hub has no {layout.config} there")
         raise VSRError(
             f"{place.folder} has no {layout.config}: put the {part} there, in the layout of "
             "diffusers."

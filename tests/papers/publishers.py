@@ -8,26 +8,12 @@ import hashlib
 import http.server
 import re
 import threading
-from urllib.parse import unquote
 
 from pipelines.clips.datasets import motion
 from pipelines.weights import registry
 from tests.papers import archives, random_weights
+from tests.support.hub import Handler
 from tests.support.project import install, wheel
-
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        content = self.server.files.get(unquote(self.path[1:]))
-        if content is None:
-            return self.send_error(404)
-        self.send_response(200)
-        self.send_header("Content-Length", str(len(content)))
-        self.end_headers()
-        self.wfile.write(content)
-
-    def log_message(self, *arguments):
-        pass
 
 
 class Publishers(http.server.ThreadingHTTPServer):
@@ -40,7 +26,7 @@ class Publishers(http.server.ThreadingHTTPServer):
         self.python = install(wheel(folder), folder / "env")
         self.installed = next(folder.glob("env/lib/*/site-packages"))
         here = f'    url = "http://127.0.0.1:{self.server_port}/" + requests.utils.quote(url, "")\n'
-        self.rewrite("pipelines/support/disk/downloads.py", r"(?=    if settings.OFFLINE)", here)
+        self.rewrite("pipelines/support/disk/downloads.py", r"(?=    check_allowed\(url\))", here)
         shape = f"Shape({length}, {size[0]}, {size[1]})"
         self.rewrite("pipelines/clips/corpora/*.py", r"Shape\([\w()]+, \d+, \d+\)", shape)
         for published, count in {
@@ -82,6 +68,6 @@ class Publishers(http.server.ThreadingHTTPServer):
     def publish_pipeline(self, location, folder):
         """Serve a folder as the repository of `owner/name[/part]@revision` on the hub."""
         path, _, revision = location.partition("@")
-        url = f"https://huggingface.co/{'/'.join(path.split('/')[:2])}/resolve/{revision}"
+        url = f"{'/'.join(path.split('/')[:2])}/resolve/{revision}"
         for file in folder.rglob("*.*"):
             self.files[f"{url}/{file.relative_to(folder)}"] = file.read_bytes()

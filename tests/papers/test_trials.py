@@ -88,8 +88,8 @@ def test_a_trial_reaches_the_report(study, publishers, tmp_path):
     root, log = tmp_path / "study", tmp_path / "log"
     environment = Project(root).environment | {"XDG_CACHE_HOME": str(tmp_path / "cache")}
     environment["PATH"] = f"{publishers.python.parent}{os.pathsep}{environment['PATH']}"
-    for name in "PYTHONPATH", "HF_ENDPOINT":
-        environment.pop(name, None)
+    environment["HF_ENDPOINT"] = f"http://127.0.0.1:{publishers.server_port}"
+    environment.pop("PYTHONPATH", None)
 
     def vsr(*words, cwd=root):
         with log.open("w") as out:

@@ -7,7 +7,7 @@ import json
 import shutil
 import threading
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import ThreadingHTTPServer
 
 import pytest
 import safetensors.torch
@@ -27,6 +27,7 @@ from pipelines.training import saved_network
 from pipelines.training.recompute import recompute
 from pipelines.training.starts.warm_start import begin_with
 from pipelines.weights import pretrained
+from tests.support.hub import Handler
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
 
@@ -48,23 +49,26 @@ def cache(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def hub(saved, tmp_path, monkeypatch):
+def hub(saved, monkeypatch):
     """A hub on this machine with the pipeline as `someone/sd@v1`; gives the paths that were asked
     for.
     """
     asked = []
 
-    class Handler(SimpleHTTPRequestHandler):
-        def log_request(self, *_):
+    class Gated(Handler):
+        def do_HEAD(self):
+            if self.headers["Authorization"] != "Bearer ours":
+                self.send_error(401)
+                return b""
             asked.append(self.path.removeprefix("/someone/sd/resolve/v1/"))
+            return super().do_HEAD()
 
-        def log_message(self, *_):
-            pass
-
-    shutil.copytree(saved[0], tmp_path / "served/someone/sd/resolve/v1")
-    with ThreadingHTTPServer(
-        ("127.0.0.1", 0), partial(Handler, directory=tmp_path / "served")
-    ) as server:
+    monkeypatch.setenv("HF_TOKEN", "ours")
+    with ThreadingHTTPServer(("127.0.0.1", 0), Gated) as server:
+        server.files = {
+            f"someone/sd/resolve/v1/{file.relative_to(saved[0])}": file.read_bytes()
+            for file in saved[0].rglob("*.*")
+        }
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         monkeypatch.setenv("HF_ENDPOINT", f"http://127.0.0.1:{server.server_port}")
         yield asked
@@ -121,7 +125,7 @@ def test_a_name_is_downloaded_once_and_only_as_far_as_needed(hub, saved):
     sources = pretrained.resolve("someone/sd@v1", ["vae"])
     assert sources["vae"].location == "someone/sd/vae@v1" and sources["vae"].licence == "openrail++"
     assert sources["vae"].sha256 == pretrained.resolve(str(saved[0]))["vae"].sha256
-    assert [path for path in hub if "/" in path] == [
+    assert [path for path in dict.fromkeys(hub) if "/" in path] == [
         "vae/config.json",
         "vae/diffusion_pytorch_model.safetensors",
     ]
@@ -144,6 +148,19 @@ def test_a_name_is_found_among_the_users_weights(saved, tmp_path, monkeypatch):
 def test_a_misspelt_name(hub):
     with pytest.raises(weights.Missing, match="has neither model_index.json nor config.json"):
         pretrained.resolve("someone/ds@v1")
+
+
+def test_a_gated_name_needs_the_users_token(hub, monkeypatch):
+    monkeypatch.setenv("HF_TOKEN", "another")
+    with pytest.raises(weights.Missing, match="401"):
+        pretrained.resolve("someone/sd@v1")
+    monkeypatch.setenv("HF_TOKEN", "ours")
+    assert len(pretrained.resolve("someone/sd@v1")) == 5
+
+
+def test_files_that_are_in_the_cache_are_not_downloaded(hub, saved, tmp_path):
+    shutil.copytree(saved[0], tmp_path / "cache/vsr/hub/someone/sd/v1")
+    assert list(pretrained.resolve("someone/sd/vae@v1")) == ["vae"] and not hub
 
 
 def test_a_folder_needs_its_checksum(saved):

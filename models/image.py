@@ -19,8 +19,6 @@ from models.common.registry import Options, pad_frames, register
 
 INSTALL = "networks of single images need spandrel, which is not installed: `pip install spandrel`."
 
-PARAMETER_PREFIX = PREFIX
-"""Prefix of the parameter names in files saved by this project."""
 
 KNOWN_SPANDREL = "0.4."
 """The releases whose private `_call_fn` may be used."""
@@ -56,7 +54,7 @@ class Image(ImageAdapter):
             raise ValueError(INSTALL) from error
         try:
             model = spandrel.MAIN_REGISTRY.load(
-                {key.removeprefix(PARAMETER_PREFIX): value for key, value in state.items()}
+                {key.removeprefix(PREFIX): value for key, value in state.items()}
             )
         except spandrel.UnsupportedModelError as error:
             raise ValueError(

@@ -22,7 +22,7 @@ from pipelines.clips.corpora.source_clips import frame_names, is_sequence, liste
 from pipelines.clips.places import Bucket, Entries, Folder, Place, natural
 from pipelines.clips.side.paths import SidePaths
 from pipelines.clips.video.images import PICTURES
-from pipelines.support import limits
+from pipelines.support import settings
 from pipelines.support.errors import VSRError, unknown
 
 log = logging.getLogger(__name__)
@@ -163,7 +163,7 @@ class _Search:
         `path` is the folder's path relative to the root of the search.
         """
         depth = len(PurePosixPath(path).parts)
-        limits.DEPTH.check(
+        settings.MAX_DEPTH.check(
             depth, f"{self._root} has folders nested {depth} deep, in {path.partition('/')[0]}"
         )
         place = database.opened(place)

@@ -6,7 +6,7 @@ import logging
 import re
 
 from pipelines.clips.places import Place
-from pipelines.support import limits
+from pipelines.support import settings
 from pipelines.support.text import decode, visible
 
 log = logging.getLogger(__name__)
@@ -19,7 +19,7 @@ def numbered_clips(place: Place, name: str) -> list[str]:
     skipped; the separator of paths may be `\\`.
 
     Raises:
-        VSRError: the file cannot be read, or is larger than `limits.LIST_BYTES`.
+        VSRError: the file cannot be read, or is larger than `settings.MAX_LIST_BYTES`.
     """
     clips: list[str] = []
     for line in _lines(place, name):
@@ -47,8 +47,8 @@ def paths(place: Place, name: str) -> list[str]:
 
 
 def _lines(place: Place, name: str) -> list[str]:
-    data = place.head(name, limits.LIST_BYTES.most + 1)
-    limits.LIST_BYTES.check(len(data), f"the list {place / name} is too long")
+    data = place.head(name, settings.MAX_LIST_BYTES.most + 1)
+    settings.MAX_LIST_BYTES.check(len(data), f"the list {place / name} is too long")
     return visible(decode(data, name, "replace")).splitlines()
 
 

@@ -16,7 +16,7 @@ from models import Network
 from models.common.resize import imresize_to
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.restoring.tiles import Size
-from pipelines.support import limits
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
 
@@ -77,7 +77,7 @@ class Wanted:
         rounded to a multiple of its entry in `multiples`.
 
         Raises:
-            VSRError: frames would be larger than `limits.OUTPUT_PIXELS`.
+            VSRError: frames would be larger than `settings.MAX_OUTPUT_PIXELS`.
         """
         native = (round(network.scale * lr[0]), round(network.scale * lr[1]))
         exact = self._exact()
@@ -87,7 +87,7 @@ class Wanted:
         )
         made = written if direct else native
         for size in (written, made):
-            limits.OUTPUT_PIXELS.check(
+            settings.MAX_OUTPUT_PIXELS.check(
                 size[0] * size[1], f"frames of {_text(lr)} would become {_text(size)}"
             )
         notes = []

@@ -4,16 +4,11 @@ from __future__ import annotations
 
 from pipelines.support import settings
 
-PIXELS = settings.MAX_PIXELS
-OUTPUT_PIXELS = settings.MAX_OUTPUT_PIXELS
-DEPTH = settings.MAX_DEPTH
-LIST_BYTES = settings.MAX_LIST_BYTES
-
 
 def check_frame(size: tuple[int, int], name: object) -> None:
     """Check the (height, width) that the header of the image, video or stream `name` states.
 
     Raises:
-        VSRError: a frame would have more pixels than `PIXELS` allows.
+        VSRError: a frame would have more pixels than `settings.MAX_PIXELS` allows.
     """
-    PIXELS.check(size[0] * size[1], f"{name} is {size[1]}x{size[0]}")
+    settings.MAX_PIXELS.check(size[0] * size[1], f"{name} is {size[1]}x{size[0]}")

@@ -52,7 +52,7 @@ _ALPHA = {"RGBA", "LA", "PA", "RGBa", "La"}
 _ORIENTATION, _SIDEWAYS = 0x0112, {5, 6, 7, 8}
 _BITS_PER_SAMPLE = 258  # TIFF 6.0
 
-Image.MAX_IMAGE_PIXELS = None  # replaced by `limits.PIXELS`, which users can raise
+Image.MAX_IMAGE_PIXELS = None  # replaced by `settings.MAX_PIXELS`, which users can raise
 
 
 @dataclass(frozen=True)

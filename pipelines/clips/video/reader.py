@@ -19,7 +19,7 @@ from av.stream import Discard
 
 from pipelines.clips.video.process import damaged, url, without_tags
 from pipelines.clips.video.raw import Raw, is_raw, named
-from pipelines.support import limits
+from pipelines.support import limits, settings
 from pipelines.support.errors import VSRError
 
 _BROADCAST = {"mpegts", "mpeg"}
@@ -104,7 +104,7 @@ class VideoReader:
             else (_forced_format(self.path), {})
         )
         # libav decodes a frame when it opens a file; keep it from doing so with oversized frames.
-        options["max_pixels"] = str(min(2 * limits.PIXELS.most + 2**16, 2**31 - 1))
+        options["max_pixels"] = str(min(2 * settings.MAX_PIXELS.most + 2**16, 2**31 - 1))
         self._log = self._stack.enter_context(_capture_log())
         try:
             self.container = self._stack.enter_context(

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from pipelines.runtime.branches import Branch, label
 from pipelines.runtime.tracking import models, projects
-from pipelines.runtime.tracking.connection import connect, translate_errors, uri
+from pipelines.runtime.tracking.connection import connect, if_exists, translate_errors, uri
 from pipelines.runtime.tracking.runs import Run
 
 log = logging.getLogger(__name__)
@@ -47,7 +47,7 @@ class SuiteAlias:
         with translate_errors(uri()):
             client = connect(uri())
             model = projects.scoped(client, model)
-            registered = projects.registered_model(client, model)
+            registered = if_exists(client.get_registered_model, model)
         if registered is None:
             return cls(model, suite, branch, None, frozenset())
         plain = f"best-{suite}"

@@ -15,6 +15,7 @@ from pipelines.runtime.tracking import model_files, projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
+    if_exists,
     translate_errors,
     unless_too_large,
 )
@@ -131,7 +132,7 @@ def upload(run: Run, model_id: str) -> bool:
     """
     with translate_errors(run.uri):
         client = connect(run.uri)
-        model = _logged_model(client, model_id)
+        model = if_exists(client.get_logged_model, model_id)
         if model is not None and EXTERNAL in model.tags:
             if not model.params:
                 _link_training(client, client.get_run(run.id), model_id)
@@ -203,18 +204,6 @@ def _link_training(client: MlflowClient, run: entities.Run, model_id: str) -> No
         client.log_model_params(model_id, run.data.params)
 
 
-def _logged_model(client: MlflowClient, model_id: str) -> entities.LoggedModel | None:
-    """Return a logged model, or None if a user has deleted it."""
-    from mlflow.exceptions import MlflowException
-
-    try:
-        return client.get_logged_model(model_id)
-    except MlflowException as error:
-        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
-            raise
-        return None
-
-
 def set_alias(registered: str, alias: str, run: Run) -> bool:
     """Point an alias of a registered model at the newest version that `run` has logged.
 
@@ -252,7 +241,7 @@ def delete_alias(store: str, registered: str, alias: str, reason: str) -> None:
     with translate_errors(store):
         client = connect(store)
         registered = projects.scoped(client, registered)
-        model = projects.registered_model(client, registered)
+        model = if_exists(client.get_registered_model, registered)
         if model is None or alias not in model.aliases:
             return
         title = _title(client, registered, model.aliases[alias])

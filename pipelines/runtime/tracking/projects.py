@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING
 
 from pipelines import params
 from pipelines.runtime import experiments
+from pipelines.runtime.tracking.connection import if_exists
 from pipelines.support.checkout import PROJECT
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient
     from mlflow.entities import Experiment
-    from mlflow.entities.model_registry import RegisteredModel
 
 DEFAULT = "vsr"
 TAG = "vsr.project"
@@ -73,13 +73,13 @@ def _prefix(client: MlflowClient, project: str) -> str:
     if owner(client) not in (None, project):
         return project
     # Its experiments may be gone for good while its model remains.
-    model = registered_model(client, project)
+    model = if_exists(client.get_registered_model, project)
     return project if model and model.tags.get(TAG, project) == project else DEFAULT
 
 
 def owner(client: MlflowClient) -> str | None:
     """The project that uses the names `vsr` and `vsr/…` in a store; None if no project does."""
-    model = registered_model(client, DEFAULT)
+    model = if_exists(client.get_registered_model, DEFAULT)
     if model and model.tags.get(TAG, DEFAULT) != DEFAULT:
         return str(model.tags[TAG])
     tagged = _experiments(client, f"tags.`{TAG}` LIKE '%'")
@@ -95,18 +95,6 @@ def owner(client: MlflowClient) -> str | None:
         oldest = tagged[0]
         return DEFAULT if _prefix_of(oldest) == oldest.tags[TAG] else str(oldest.tags[TAG])
     return DEFAULT if model else None
-
-
-def registered_model(client: MlflowClient, model: str) -> RegisteredModel | None:
-    """Return the registered model of this name, or None if the store has none."""
-    from mlflow.exceptions import MlflowException
-
-    try:
-        return client.get_registered_model(model)
-    except MlflowException as error:
-        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
-            raise
-        return None
 
 
 def _experiments(client: MlflowClient, where: str) -> list[Experiment]:

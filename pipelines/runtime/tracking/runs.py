@@ -25,6 +25,7 @@ from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
     experiment_id,
+    if_exists,
     is_refusal,
     preflight,
     translate_errors,
@@ -174,7 +175,7 @@ class Run:
     def exists(self) -> bool:
         """Whether the store has the run, undeleted. Raises `VSRError` if MLflow fails."""
         with self._connect() as client:
-            stored = _stored_run(client, self.id)
+            stored = if_exists(client.get_run, self.id)
         return stored is not None and stored.info.lifecycle_stage != "deleted"
 
     def replace_if_deleted(self) -> bool:
@@ -189,7 +190,7 @@ class Run:
         if self._definition is None or self.exists():
             return False
         with self._connect() as client, exclusive(self.uri):
-            deleted = _stored_run(client, self.id)
+            deleted = if_exists(client.get_run, self.id)
             self.id, is_new = self._definition.open(client, self.uri)
             if is_new:
                 log.warning(
@@ -434,18 +435,6 @@ def _replace_thumbnail(client: MlflowClient, run_id: str, prefix: str, image: np
                 whole = Path(folder, Path(file.path).name)
                 Image.fromarray(image).save(whole, lossless=True, method=1)
                 client.log_artifact(run_id, str(whole), "images")
-
-
-def _stored_run(client: MlflowClient, run_id: str) -> entities.Run | None:
-    """Return a run, even a deleted one; None once `mlflow gc` has removed it."""
-    from mlflow.exceptions import MlflowException
-
-    try:
-        return client.get_run(run_id)
-    except MlflowException as error:
-        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
-            raise
-        return None
 
 
 def _copy_run(client: MlflowClient, source: entities.Run, target_id: str) -> None:

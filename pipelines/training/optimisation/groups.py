@@ -7,7 +7,7 @@ from torch import nn
 from pipelines.params import Training
 from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError, unknown
-from pipelines.training.learners import Group
+from pipelines.training.optimisation.optimisers import Group
 
 
 def groups(network: nn.Module, training: Training) -> list[Group]:

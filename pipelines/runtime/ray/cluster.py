@@ -30,7 +30,6 @@ from pipelines.runtime import shortcuts
 from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray import gpus
 from pipelines.runtime.resources import cores
-from pipelines.runtime.resources import parallel_stages as parallel_stages  # released import path
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
 from pipelines.runtime.shortcuts.loopback import on_loopback

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 from pipelines.runtime.branches import Branch, label
 from pipelines.runtime.tracking import models, projects
-from pipelines.runtime.tracking.connection import connect, if_exists, translate_errors, uri
+from pipelines.runtime.tracking.connection import connect, translate_errors, uri
+from pipelines.runtime.tracking.lookup import if_exists
 from pipelines.runtime.tracking.runs import Run
 
 log = logging.getLogger(__name__)

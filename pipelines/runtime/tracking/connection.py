@@ -7,11 +7,11 @@ import os
 import re
 import shutil
 import sqlite3
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from http.client import responses
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import filelock
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:  # importing mlflow takes seconds
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 # By default, MLflow retries an unreachable server for many minutes, and sends telemetry.
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "3")
@@ -242,18 +241,6 @@ def _is_disk_full(store: str, reason: str) -> bool:
     if path and "disk I/O error" in reason:  # what SQLite says if it cannot begin its journal
         return shutil.disk_usage(path.parent).free < 2**20
     return bool(_DISK_FULL.search(reason))
-
-
-def if_exists(get: Callable[[str], T], name: str) -> T | None:
-    """Look something up by a method of the client, such as `get_run`; None if the store lacks it."""
-    from mlflow.exceptions import MlflowException
-
-    try:
-        return get(name)
-    except MlflowException as error:
-        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
-            raise
-        return None
 
 
 def is_refusal(error: VSRError) -> bool:

@@ -15,11 +15,11 @@ from pipelines.runtime.tracking import model_files, projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
-    if_exists,
     translate_errors,
     unless_too_large,
 )
 from pipelines.runtime.tracking.encoding import redact
+from pipelines.runtime.tracking.lookup import if_exists
 from pipelines.runtime.tracking.runs import Run, log_texts, surviving_deletion
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError

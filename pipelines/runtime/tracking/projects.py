@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from pipelines import params
 from pipelines.runtime import experiments
-from pipelines.runtime.tracking.connection import if_exists
+from pipelines.runtime.tracking.lookup import if_exists
 from pipelines.support.checkout import PROJECT
 from pipelines.support.errors import VSRError
 

@@ -25,7 +25,6 @@ from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
     experiment_id,
-    if_exists,
     is_refusal,
     preflight,
     translate_errors,
@@ -33,6 +32,7 @@ from pipelines.runtime.tracking.connection import (
     uri,
 )
 from pipelines.runtime.tracking.encoding import finite, image_key, redact, valid_key
+from pipelines.runtime.tracking.lookup import if_exists
 from pipelines.runtime.tracking.provenance import dataset_inputs, provenance_tags
 from pipelines.support.errors import VSRError
 

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     import numpy as np
     from _typeshed import WriteableBuffer
 
+    from pipelines.clips.video.fields import Fields
     from pipelines.clips.video.stream import Header
     from pipelines.restoring.live import Lookahead
     from pipelines.tools.footage.model import Model
@@ -71,10 +72,10 @@ def restore(model: Model, options: FileOptions) -> None:
 
     network = model.network
     raw = options.raw
-    matrix = options.matrix or "bt601"
+    matrix = options.matrix
     window, overlap = chosen_passes(model, options.window, options.overlap)
     wanted = Wanted(options.scale, options.size, options.height, options.width)
-    if matrix not in get_args(video.Matrix):
+    if matrix is not None and matrix not in get_args(video.Matrix):
         raise unknown("matrix", matrix, get_args(video.Matrix))
     passes = lookahead(network, window, overlap)
     headerless = video.raw_header(raw) if raw is not None else None
@@ -94,10 +95,12 @@ def restore(model: Model, options: FileOptions) -> None:
     sizes = wanted.of(network, (header.height, header.width))
     scales = guidance.scales_of(network, model.checkpoint)
     warnings = guidance.scale_notes(scales, sizes.written[0] / header.height)
-    for note in *sizes.notes, *warnings, *_notes(header, options.matrix):
+    fields = _fields_of(header, options.field_order)
+    deinterlacing = [f"the stream is {fields}, and is deinterlaced"] if fields else []
+    for note in *sizes.notes, *warnings, *deinterlacing:
         typer.echo(f"{note}.", err=True)
     announce(model, [(passes.window, (header.height, header.width))], Pieces(window=None))
-    arriving, sources = tap(source.frames())
+    arriving, sources = tap(fields.undone_rgb(source.frames()) if fields else source.frames())
     frames = sizes.resized(
         live(
             network,
@@ -111,7 +114,7 @@ def restore(model: Model, options: FileOptions) -> None:
         )
     )
     try:
-        _write(model, finish.frames(frames, sources), header, matrix)
+        _write(model, finish.frames(frames, sources), header, source.matrix)
     except TooLarge as error:
         raise VSRError(
             f"{passes.window} frames of {header.width}x{header.height} do not fit into memory: "
@@ -151,19 +154,17 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
     _write(model, restorer.frames(clip, sizes, Cuts(), log.info), header, matrix)
 
 
-def _notes(header: Header, matrix: str | None) -> list[str]:
-    """What the user is told about how a stream is read."""
-    notes = []
-    if header.interlaced:
-        notes.append(
-            "the stream is interlaced, and both fields are read as one image: let ffmpeg "
-            "deinterlace it first, with `-vf bwdif=mode=send_frame`"
-        )
-    if matrix is None and header.height >= 720 and header.chroma.subsampling:
-        notes.append(
-            "the stream is read as BT.601, but most footage of its size is BT.709: give --matrix"
-        )
-    return notes
+def _fields_of(header: Header, order: str | None) -> Fields | None:
+    """How to deinterlace a stream. Its header decides, because its frames are not here yet.
+
+    Args:
+        order: see `FileOptions.field_order`.
+    """
+    from pipelines.clips.video.fields import Fields
+
+    if order is None or not header.interlaced or min(header.height, header.width) < 4:
+        return None
+    return Fields("bff" if header.is_bottom_field_first else "tff")
 
 
 def _check_pipe(stream: TextIO | None, name: str) -> None:

@@ -38,6 +38,7 @@ OF_STREAMS |= {
     "denoise",
     "strength",
     "cuts",
+    "deinterlace",
 }
 """The parameters of `restore` that apply to streams."""
 
@@ -220,8 +221,8 @@ def restore(
     matrix: Annotated[
         str | None,
         typer.Option(
-            help="Colour matrix of a stream, bt601 (default), bt709 or bt2020, or of videos "
-            "without such a tag."
+            help="Colour matrix of a stream, or of videos without such a tag: bt601, bt709 or "
+            "bt2020. By default it is bt709 from 720 lines on, and else bt601."
         ),
     ] = None,
     codec: Annotated[
@@ -293,12 +294,14 @@ def restore(
         typer.Option("--to", metavar="TIME", help="End at this time, or with this frame."),
     ] = None,
     deinterlace: Annotated[
-        bool,
+        bool | None,
         typer.Option(
-            "--deinterlace",
-            help="First make progressive frames of interlaced or telecined footage.",
+            "--deinterlace/--no-deinterlace",
+            help="First make progressive frames of footage that is interlaced or telecined. This "
+            "is the default, except with --protocol.",
+            show_default=False,
         ),
-    ] = False,
+    ] = None,
     fields: Annotated[
         str | None,
         typer.Option(

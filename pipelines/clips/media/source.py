@@ -298,11 +298,9 @@ def _are_photographs(folder: discovery.Found) -> bool:
 
 def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
     info = video.with_colours(video.probe(path, raw=reading.raw), reading.matrix, reading.range)
-    interlace_notes = [
-        "it is interlaced, and both fields are read as one image, except by `vsr restore "
-        "--deinterlace`"
-    ] * info.interlaced
-    for note in (*video.notes_of(replace(info, interlaced=False)), *interlace_notes):
+    # The commands that read LR clips find the fields themselves, and say what they do with them.
+    noted = replace(info, interlaced=False) if reading.side == "lr" else info
+    for note in video.notes_of(noted):
         log.warning("%s: %s.", path, note)
     video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)
     alpha: Alpha = "drop" if reading.alpha == "keep" and not info.alpha else reading.alpha

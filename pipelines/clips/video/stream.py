@@ -19,6 +19,7 @@ import numpy as np
 from ffmpeg.nodes import FilterableStream
 
 from pipelines.clips.video.frames import SWSCALE, raw_format, raw_input
+from pipelines.clips.video.probing import HD
 from pipelines.clips.video.process import SINGLE_THREAD, Converter, arguments_of
 from pipelines.support import limits
 from pipelines.support.errors import VSRError
@@ -114,6 +115,10 @@ class Header:
         return self._tag("I", "p") in ("t", "b", "m")
 
     @property
+    def is_bottom_field_first(self) -> bool:
+        return self._tag("I", "p") == "b"
+
+    @property
     def full_range(self) -> bool:
         return "XCOLORRANGE=FULL" in self.tags
 
@@ -158,7 +163,7 @@ class Stream:
         source: the file to read.
         name: its name, for error messages.
         headerless: for raw frames, the header that describes them; None to read it from the stream.
-        matrix: the colour matrix of the frames.
+        matrix: the colour matrix of the frames; None for the one that players assume by their size.
 
     Raises:
         VSRError: the stream has another format, or transparency.
@@ -169,13 +174,14 @@ class Stream:
         source: IO[bytes],
         name: str,
         headerless: Header | None = None,
-        matrix: Matrix = "bt601",
+        matrix: Matrix | None = None,
     ) -> None:
         self._source = source
         self._name = name
         self._has_header = headerless is None
-        self._matrix = matrix
         self.header = headerless or self._read_header()
+        is_hd = self.header.height >= HD or self.header.width >= 1280
+        self.matrix: Matrix = matrix or ("bt709" if is_hd else "bt601")
         limits.check_frame((self.header.height, self.header.width), name)
         self.fault: VSRError | None = None
         """Why the stream ended early; None if it did not."""
@@ -273,7 +279,7 @@ class Stream:
         location = self.header.chroma.location
         layout = {"in_chroma_loc": location} if location else {}
         rgb = source.filter(
-            "scale", in_color_matrix=self._matrix, out_range="pc", flags=SWSCALE, **layout
+            "scale", in_color_matrix=self.matrix, out_range="pc", flags=SWSCALE, **layout
         )
         return _raw_output(rgb.filter("format", raw_format(self.header.chroma.deep, False)))
 

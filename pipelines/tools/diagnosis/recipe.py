@@ -227,7 +227,7 @@ def _describe_unreproduced(diagnoses: Sequence[Diagnosis]) -> list[str]:
     if interlaced:
         caveats.append(
             f"{', '.join(interlaced)} {'has' if len(interlaced) == 1 else 'have'} interlaced "
-            "frames, which recipes cannot reproduce: deinterlace before restoring"
+            "frames, which recipes cannot reproduce: `vsr restore` deinterlaces them first"
         )
     factors = _estimates(diagnoses, "upscaled")
     upscaled = [diagnosis.name for diagnosis, factor in factors if factor.value >= ENLARGED]

@@ -76,7 +76,7 @@ def _list(value: list[int] | Unknown) -> str:
 def _fields(fields: Interlacing | Unknown) -> str:
     if isinstance(fields, Unknown):
         return _text(fields)
-    advice = "" if fields["kind"] == "progressive" else ": restore it with --deinterlace"
+    advice = "" if fields["kind"] == "progressive" else ": `vsr restore` deinterlaces it"
     return f"{fields['kind']} ({fields['share']:.0%} of frames combed){advice}"
 
 

@@ -18,6 +18,9 @@ from pipelines.support.errors import VSRError, unknown
 
 FIELDS = ("auto", "tff", "bff", "telecine")
 
+_FEWEST_PIXELS = 20_000
+"""In a clip with fewer pixels, noise can look like combing, so only its tag is believed."""
+
 
 @dataclass(frozen=True)
 class Position:
@@ -137,7 +140,7 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
             "or telecine)",
         )
     if min(clip.size) < 4:
-        raise VSRError(f"{clip.path} is too small to have fields: leave --deinterlace out.")
+        raise VSRError(f"{clip.path} is too small to have fields: leave --fields out.")
     if pattern.telecine and (clip.transparent or (info and info.variable)):
         if kind == "telecine":
             raise VSRError(
@@ -169,8 +172,10 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
 
 
 def _detect_fields(clip: Footage) -> fields.Fields | None:
+    is_tagged = clip.info is not None and clip.info.interlaced
+    pixels = (clip.count - 1) * clip.size[0] * clip.size[1]
+    if min(clip.size) < 4 or (pixels < _FEWEST_PIXELS and not is_tagged):
+        return None
     if clip.info is None:
         return fields.detect(to_uint8(frame[..., 1]) for frame in clip.frames())
-    return fields.detect(
-        video.lumas(clip.path, clip.whole or clip.info, clip.kept), clip.info.interlaced
-    )
+    return fields.detect(video.lumas(clip.path, clip.whole or clip.info, clip.kept), is_tagged)

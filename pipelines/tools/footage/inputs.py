@@ -81,8 +81,9 @@ def open_lr(
     _check_read(source, clips, options.raw, options.matrix, options.levels)
     if destination:
         check_apart(source, destination)
-    fields = options.fields or ("auto" if options.deinterlace else None)
-    return {name: _apply_edits(clip, span, fields, fps) for name, clip in clips.items()}
+    return {
+        name: _apply_edits(clip, span, options.field_order, fps) for name, clip in clips.items()
+    }
 
 
 def _check_read(
@@ -119,11 +120,13 @@ def _apply_edits(
     fields: str | None,
     fps: Fraction | None,
 ) -> Footage:
-    """Cut a clip to --from and --to, deinterlace it if asked, and print what was done."""
+    """Cut a clip to --from and --to, deinterlace it as `fields` says, and print what was done."""
     if any(span):
         clip, note = edits.part(clip, *span, fps)
         log.info(f"{clip.path.name}: {note}.")
     if fields:
+        is_tagged = clip.info is not None and clip.info.interlaced
         clip, note = edits.progressive(clip, fields)
-        log.info(f"{clip.path.name}: {note}.")
+        if clip.fields or is_tagged:
+            log.info(f"{clip.path.name}: {note}.")
     return clip

@@ -65,10 +65,19 @@ class FileOptions(Options):
     exclude: Sequence[str] | None = None
     start: str | None = None
     end: str | None = None
-    deinterlace: bool = False
+    deinterlace: bool | None = None
     fields: str | None = None
     codec: str | None = None
     crf: int | None = None
     fps: str | None = None
     no_sound: bool = False
     report: Path | None = None
+
+    @property
+    def field_order(self) -> str | None:
+        """How to deinterlace, as one of `edits.FIELDS`; None to leave the frames as they are.
+
+        A paper's protocol restores exactly the frames that it is given.
+        """
+        detects = self.protocol is None if self.deinterlace is None else self.deinterlace
+        return self.fields or ("auto" if detects else None)

@@ -370,6 +370,25 @@ def test_enlarged_lines_are_no_fields(piped: Piped, tag: str, told: bool) -> Non
     assert written.startswith(b"YUV4MPEG2 W64 H48 F24:1 Ip C420jpeg\nFRAME")
 
 
+@pytest.mark.parametrize(("tag", "first"), [("It", 0), ("Ib", 1)])
+def test_an_interlaced_stream_shows_its_first_fields(piped: Piped, tag: str, first: int) -> None:
+    levels = 40, 200  # of the two fields of every frame, which change places
+    data = f"YUV4MPEG2 W16 H12 F24:1 {tag} Cmono XCOLORRANGE=FULL\n".encode()
+    for index in range(4):
+        frame = np.full((12, 16), levels[1 - index % 2], np.uint8)
+        frame[first::2] = levels[index % 2]
+        data += b"FRAME\n" + frame.tobytes()
+    _, written = piped(data, "-", "-", "--method", "bicubic")
+    frames = np.array(list(video.Stream(io.BytesIO(written), "it").frames()))
+    assert np.abs(frames.mean((1, 2, 3)) - [*levels, *levels]).max() < 20  # woven, all are 120
+
+
+@pytest.mark.parametrize(("size", "matrix"), [("W720 H576", "bt601"), ("W1280 H720", "bt709")])
+def test_a_stream_has_the_matrix_that_players_assume(size: str, matrix: str) -> None:
+    header = f"YUV4MPEG2 {size} F24:1 Ip C420jpeg\n".encode()
+    assert video.Stream(io.BytesIO(header), "it").matrix == matrix
+
+
 def test_frames_without_a_header(piped: Piped) -> None:
     words = ("-", "-", "--method", "bicubic", "--scale", 2)
     marked = piped(stream(2), *words)[1]

@@ -214,8 +214,16 @@ FIELDS = {
     "interlaced, top field first": ([(2 * t, 2 * t + 1) for t in range(8)], slice(0, 16, 2)),
     "interlaced, bottom field first": ([(2 * t + 1, 2 * t) for t in range(8)], slice(0, 16, 2)),
     "telecined, top field first": (PULLDOWN, slice(16)),
-    "show no fields": ([(t, t) for t in range(16)], slice(16)),
+    "progressive": ([(t, t) for t in range(16)], slice(16)),
 }
+
+
+@pytest.mark.slow
+def test_fields_are_kept_on_request(vsr: Vsr, tmp_path: Path) -> None:
+    combed = woven(pan(16), FIELDS["interlaced, top field first"][0])
+    source, target = put(tmp_path / "in", combed), tmp_path / "out.mkv"
+    restored(vsr, source, target, *LOSSLESS, "--no-deinterlace")
+    assert np.array_equal(list(video.decode(target)), combed)
 
 
 @pytest.mark.slow
@@ -238,7 +246,8 @@ def test_fields_are_found_and_undone(vsr: Vsr, tmp_path: Path, kind: str, as_vid
             2,
             source := tmp_path / "in.mp4",
         )
-    assert kind in restored(vsr, source, target, *LOSSLESS, "--deinterlace")
+    said = restored(vsr, source, target, *LOSSLESS)
+    assert "field" not in said if kind == "progressive" else kind in said
     off = np.abs(np.array(list(video.decode(target)), int) - pan(16)[shown]).mean()
     assert off < (
         1.5 if as_video or "interlaced" in kind else 1e-9

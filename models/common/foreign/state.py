@@ -40,7 +40,8 @@ class Snapshot:
     """The state of an object or function, and of all that it holds, at one moment.
 
     It covers attributes, the items of containers, tensors and arrays, but not the values of
-    parameters, which only a training changes.
+    parameters, which only a training changes. A module that is moved to another device or type
+    goes back as a whole, with its parameters and its buffers.
 
     Args:
         root: the object or function.
@@ -79,7 +80,11 @@ class Snapshot:
         if isinstance(value, tuple):
             return value
         if isinstance(value, Tensor):
-            if not isinstance(value, nn.Parameter) and not nn.parameter.is_lazy(value):
+            if nn.parameter.is_lazy(value):
+                return ()
+            if isinstance(value, nn.Parameter):
+                self._undo.append(functools.partial(_move_back, value, value.detach()))
+            else:
                 self._undo.append(_SavedTensor(value).restore)
             return ()
         if isinstance(value, np.ndarray):
@@ -106,8 +111,12 @@ class Snapshot:
     def _record_module(self, module: nn.Module) -> list[object]:
         if not foreign.is_foreign_class(type(module)):
             # PyTorch's layers and ours change nothing but their statistics, and those in training.
-            statistics = [module._buffers] if module.training else []
-            return [*statistics, *module._modules.values()]
+            held: list[object] = [*module._parameters.values(), *module._modules.values()]
+            if module.training:
+                return [module._buffers, *held]
+            buffers = module._buffers  # `Module.to` replaces them
+            self._undo.append(functools.partial(_restore_dict, buffers, dict(buffers)))
+            return held
         attributes = vars(module)
         self._undo.append(functools.partial(_restore_dict, attributes, dict(attributes)))
         return [type(module), *(attributes[name] for name in attributes if name not in _HOOKS)]
@@ -191,6 +200,12 @@ def _restore_items(current: list[Any] | deque[Any] | set[Any], saved: list[Any])
         current.update(saved)
     else:
         current.extend(saved)
+
+
+def _move_back(parameter: nn.Parameter, before: Tensor) -> None:
+    """Undo `Module.to` for a parameter, which shared its memory with `before`."""
+    if (parameter.dtype, parameter.device) != (before.dtype, before.device):
+        parameter.data = before
 
 
 def _restore_class_attribute(class_: type, name: str, saved: object) -> None:

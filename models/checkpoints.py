@@ -15,6 +15,7 @@ import hashlib
 import importlib.util
 import json
 import os
+import pickle
 import re
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -28,6 +29,7 @@ import torch
 from torch import Tensor
 
 from models.common import foreign, formats, inert
+from models.common.foreign import attributes
 from models.common.frozen import Source
 from models.common.registry import (
     Network,
@@ -260,7 +262,12 @@ def load(
         raise ValueError(
             f"{path} looks like a checkpoint of {name}, but it {difference}: {VARIANT}."
         )
-    network.load_state_dict(state)
+    try:
+        network.load_state_dict(state)
+    except (RuntimeError, ValueError, pickle.UnpicklingError) as error:  # of its attributes
+        raise ValueError(
+            f"{path} does not fit {name} ({error}): use the code that it was trained with."
+        ) from error
     for part, source in json.loads(metadata.get(METADATA, "{}")).get("frozen", {}).items():
         network.frozen[part].source = Source(**source)
     return network.eval()
@@ -595,7 +602,7 @@ def _nearest(state: Mapping[str, Tensor], family: str | None) -> list[str]:
 def _difference(wanted: Mapping[str, Tensor], found: Mapping[str, Tensor]) -> str:
     """Describe missing and unexpected parameters, or the first wrong shape; empty if all match."""
     missing = [key for key in wanted if key not in found]
-    unexpected = [key for key in found if key not in wanted]
+    unexpected = [key for key in found if key not in wanted and key != attributes.KEY]
     parts = [f"lacks {_summarise(missing)}"] * bool(missing) + [
         f"has unexpected {_summarise(unexpected)}"
     ] * bool(unexpected)

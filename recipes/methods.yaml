@@ -7,6 +7,7 @@ bicubic:
 
 edvr_m:                         # CVPRW 2019. `published` starts from `without_tsa`, and trains only its fusion for the first 50k iterations
   without_tsa:
+    as_published: true
     options: {tsa: false}
     training: &edvr_without_tsa
       initial: default
@@ -27,14 +28,17 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
       seed: 0
       ema: 0.999
   published:
+    as_published: true
     training: &edvr
       <<: *edvr_without_tsa
       periods: [{iterations: 50000, weight: 1}, {iterations: 100000, weight: 1}, *full, *full, *full]
       groups: [{prefix: fusion., rate: 1, frozen: 0}, {prefix: "", rate: 1, frozen: 50000}]
   vimeo_without_tsa:            # 7 frames
+    as_published: true
     options: &seven_without_tsa {tsa: false, frames: 7}
     training: &edvr_vimeo_without_tsa {<<: *edvr_without_tsa, clip_length: 7}
   vimeo:                        # IconVSR's `vimeo` starts from its feature extractor
+    as_published: true
     options: &seven {frames: 7}
     training: {<<: *edvr, clip_length: 7}
   tuned:                        # control for SEEM: trained for as many further steps without masks. The paper has it only on Vimeo-90K
@@ -71,16 +75,20 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
 
 edvr_l:                         # twice as wide and four times as deep
   without_tsa:
+    as_published: true
     options: {tsa: false}
     training: &edvr_l_without_tsa {<<: *edvr_without_tsa, periods: [*full, &half {iterations: 150000, weight: 0.5}, *half, *half]}
   published:
+    as_published: true
     training: &edvr_l
       <<: *edvr
       periods: [{iterations: 50000, weight: 1}, {iterations: 100000, weight: 0.5}, *half, *half, *half]
   vimeo_without_tsa:
+    as_published: true
     options: *seven_without_tsa
     training: {<<: *edvr_l_without_tsa, clip_length: 7}
   vimeo:
+    as_published: true
     options: *seven
     training: {<<: *edvr_l, clip_length: 7}
   vimeo_tuned:                  # SEEM, Table 5
@@ -92,6 +100,7 @@ edvr_l:                         # twice as wide and four times as deep
 
 basicvsr:                       # CVPR 2021
   published:
+    as_published: true
     training: &basicvsr
       initial: default
       iterations: 300000
@@ -111,6 +120,7 @@ basicvsr:                       # CVPR 2021
       seed: 0
       ema: null
   vimeo:                        # clips of 7 frames, played forwards and backwards
+    as_published: true
     training: {<<: *basicvsr, clip_length: 7, mirror: true}
   tuned:                        # as `edvr_m`
     training: &basicvsr_tuned
@@ -269,10 +279,12 @@ lite_fast_v2:                   # the study of that name trains its weights, fro
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:
+    as_published: true
     training: &iconvsr
       <<: *basicvsr
       groups: [{prefix: spynet., rate: 0.125, frozen: 5000}, {prefix: edvr., rate: 1, frozen: 5000}]
   vimeo:                        # from a 7-frame EDVR-M
+    as_published: true
     options: {temporal_padding: 3}
     training: {<<: *iconvsr, clip_length: 7, mirror: true}
   small:
@@ -281,6 +293,7 @@ iconvsr:                        # CVPR 2021; starts from a flow network and a tr
 
 basicvsr_plusplus:              # CVPR 2022; `vimeo` starts from `published`, with nothing frozen
   published:
+    as_published: true
     training: &basicvsr_plusplus
       <<: *basicvsr
       iterations: 600000
@@ -289,6 +302,7 @@ basicvsr_plusplus:              # CVPR 2022; `vimeo` starts from `published`, wi
       groups: [{prefix: spynet., rate: 0.25, frozen: 5000}]
       recompute: true
   vimeo:
+    as_published: true
     training: &basicvsr_plusplus_vimeo
       <<: *basicvsr_plusplus
       iterations: 300000
@@ -306,6 +320,7 @@ basicvsr_plusplus:              # CVPR 2022; `vimeo` starts from `published`, wi
 
 seem_edvr:                      # SEEM: starts from a trained EDVR; the rate of its own modules is five times as high
   published:
+    as_published: true
     training: &seem_edvr
       <<: *edvr_tuned
       rate: 1.0e-4
@@ -313,6 +328,7 @@ seem_edvr:                      # SEEM: starts from a trained EDVR; the rate of 
   seem_only:                    # trains only SEEM's own modules (Table 2, on REDS)
     training: {<<: *seem_edvr, groups: &seem_only [{prefix: seem., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]}
   vimeo:                        # on EDVR-L
+    as_published: true
     options: {channels: 128, frames: 7, reconstruction_blocks: 40}
     training: {<<: *seem_edvr, clip_length: 7}
   small:
@@ -323,6 +339,7 @@ seem_edvr:                      # SEEM: starts from a trained EDVR; the rate of 
     training: {<<: *small_edvr_tuned, groups: *seem_only}
 seem_basicvsr:
   published:
+    as_published: true
     training: &seem_basicvsr
       <<: *basicvsr
       iterations: 100000
@@ -332,6 +349,7 @@ seem_basicvsr:
   seem_only:
     training: {<<: *seem_basicvsr, groups: *seem_only}
   vimeo:
+    as_published: true
     training: &seem_basicvsr_vimeo {<<: *seem_basicvsr, clip_length: 7, mirror: true}
   vimeo_forward_only:           # SEEM in the forward direction only (Table 6)
     options: {branches: forward}
@@ -354,8 +372,10 @@ seem_basicvsr:
 
 basicvsr_metasr: &any_scale     # one network for all scales, starting from BasicVSR trained at x4. The recipes are ours, because DCGU's paper has none
   published:
+    as_published: true
     training: &published_any_scale {<<: *basicvsr, degradation: &one_to_four [{op: bicubic, scale: {low: 1, high: 4}}]}
   vimeo:                        # clips of 7 frames, played forwards and backwards
+    as_published: true
     training: &vimeo_any_scale {<<: *published_any_scale, clip_length: 7, mirror: true}
   small:
     options: &small_head {channels: 16, blocks: 3, hidden: 32, base: bicubic, flow: dis}
@@ -370,9 +390,11 @@ basicvsr_lte: *any_scale
 basicvsr_dcgu:
   <<: *any_scale
   published:
+    as_published: true
     options: &dcgu {search: cosine, clip_cell: true}
     training: *published_any_scale
   vimeo:
+    as_published: true
     options: *dcgu
     training: *vimeo_any_scale
   frozen:                       # a narrow head on a pretrained backbone that does not learn, in minutes on a CPU
@@ -399,8 +421,10 @@ basicvsr_dcgu:
     training: *small_any_scale
 basicvsr_plusplus_liif: &any_scale_plusplus
   published:
+    as_published: true
     training: &published_any_scale_plusplus {<<: *basicvsr_plusplus, degradation: *one_to_four}
   vimeo:
+    as_published: true
     training: &vimeo_any_scale_plusplus {<<: *basicvsr_plusplus_vimeo, degradation: *one_to_four}
   small:
     options: {channels: 16, blocks: 1, outer_blocks: 1, groups: 2, hidden: 32, base: bicubic, flow: dis}
@@ -424,9 +448,11 @@ basicvsr_plusplus_lte: *claimed_heads
 basicvsr_plusplus_dcgu:
   <<: *any_scale_plusplus
   published:
+    as_published: true
     options: *dcgu
     training: *published_any_scale_plusplus
   vimeo:
+    as_published: true
     options: *dcgu
     training: *vimeo_any_scale_plusplus
   claims_v2:
@@ -471,6 +497,7 @@ basicvsr_plusplus_dcgu:
 
 safmn:                          # ICCV 2023; restores single frames, so it trains on larger batches of single frames
   published:
+    as_published: true
     training: &safmn
       initial: default
       iterations: 500000
@@ -534,6 +561,7 @@ safmn:                          # ICCV 2023; restores single frames, so it train
       losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 1, squared: true}]
 smfanet:                        # ECCV 2024
   published:
+    as_published: true
     training: {<<: *safmn, iterations: 1000000, final_rate: 1.0e-6}
   fine_tuned:
     training: *fine_tuned_frames
@@ -549,12 +577,14 @@ image:                          # any single-image network that spandrel support
 
 dap_64:                         # WACV 2023; the authors published no code, so schedule and loss are ours
   published:
+    as_published: true
     training: &dap
       <<: *basicvsr
       iterations: 600000
       groups: []
       losses: [{kind: huber, weight: 100, delta: 0.01}]
   vimeo:
+    as_published: true
     training: &dap_vimeo {<<: *dap, clip_length: 7}
   none:                         # ablations of how the hidden state is fetched
     options: {offsets: false, pyramid: false, attention: false}
@@ -611,12 +641,15 @@ dap_64:                         # WACV 2023; the authors published no code, so s
     training: *claims_dap_training
 dap_128:
   published:
+    as_published: true
     training: *dap
   vimeo:
+    as_published: true
     training: *dap_vimeo
 
 rdg: &rdg                       # CVPR 2025
   published:
+    as_published: true
     training: *rdg_training
   paper:                        # the paper's variant where it differs from the released network
     options: {variant: paper}
@@ -642,6 +675,7 @@ rdg_s:
 
 sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps
   denoiser:                     # starts from Stable Diffusion 2.1
+    as_published: true
     options: &sdatc_denoiser {stage: denoiser, pretrained: [unet, vae]}
     training: &sdatc
       initial: default
@@ -661,6 +695,7 @@ sdatc:                          # arXiv:2502.07381, which gives batch, patch, ra
       seed: 0
       ema: null
   published:                    # starts from the latents of `denoiser`, and trains only the modules of the decoder
+    as_published: true
     options: {pretrained: [unet, vae]}
     training: &sdatc_decoder
       <<: *sdatc
@@ -819,6 +854,7 @@ star_mini:                      # arXiv:2501.02976
 
 realbasicvsr:                   # CVPR 2022. `published` starts from `without_gan` and adds perceptual and adversarial losses
   without_gan:
+    as_published: true
     options: {threshold: 1.5}
     training: &realbasicvsr_without_gan
       <<: *basicvsr
@@ -886,6 +922,7 @@ realbasicvsr:                   # CVPR 2022. `published` starts from `without_ga
                     - {share: 0.8, steps: [{op: blur, shares: {sinc: 1}, smallest: 7, largest: 21, cutoff: {low: 1.047198, high: 3.141593, walk: 0.0628}}]}
             - {share: 0.5, steps: [*fit, *ringing, *codec]}
   published:
+    as_published: true
     training:
       <<: *realbasicvsr_without_gan
       iterations: 150000
@@ -932,6 +969,7 @@ realbasicvsr:                   # CVPR 2022. `published` starts from `without_ga
 
 star:                           # arXiv:2501.02976; starts from VEnhancer's parameters or its own. The paper gives no size of crops
   published:
+    as_published: true
     options: {learns: control}
     training: &star
       initial: default
@@ -961,6 +999,7 @@ star:                           # arXiv:2501.02976; starts from VEnhancer's para
 
 realesrgan:                     # ICCVW 2021. `published` starts from `without_gan` (RealESRNet)
   without_gan:
+    as_published: true
     training: &realesrgan_without_gan
       <<: *safmn
       iterations: 1000000
@@ -1016,6 +1055,7 @@ realesrgan:                     # ICCVW 2021. `published` starts from `without_g
                 - *image_jpeg
             - {share: 0.5, steps: [*image_jpeg, *fit, *image_ringing]}
   published:
+    as_published: true
     training:
       <<: *realesrgan_without_gan
       iterations: 400000
@@ -1050,6 +1090,7 @@ realesr_animevideo: *compact
 
 ada_tsr:                        # ACM MM 2021, stage 1 on frames of full size (Eq. 2); the paper gives no number of iterations
   published:
+    as_published: true
     training: &ada_first
       initial: near_base
       iterations: 100000
@@ -1073,12 +1114,14 @@ ada_tsr:                        # ACM MM 2021, stage 1 on frames of full size (E
     training: *ada_first
 ada_ssr:                        # stage 1 (Eq. 1), on LR clips of bicubic degradation
   published:
+    as_published: true
     training: {<<: *ada_first, iterations: 300000, clip_length: 1, degradation: null}
   small:
     options: {channels: 16, blocks: 3}
     training: {<<: *small_frames_training, batch: 4, crop: 24}
 ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only the temporal module, on LR frames; `published` starts from that
   tsr:
+    as_published: true
     training: &ada_tsr_training
       <<: *ada_first
       clip_length: 4
@@ -1086,6 +1129,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
       groups: [{prefix: ssr., rate: 0, frozen: 0}]
       degradation: [*every_second, {op: bicubic, scale: 4}]
   published:                    # stage 2 and, when restoring, stage 3 (Algorithms 1 and 2)
+    as_published: true
     training: &ada_meta
       <<: *ada_first
       iterations: 100000
@@ -1100,6 +1144,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
       meta: {steps: 10, rate: 0.01, order: 1}
     adaptation: &ada_adapts {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
   vimeo:                        # without averaging three frames, which done twice would leave too few of seven to adapt to
+    as_published: true
     training: {<<: *ada_meta, clip_length: 4, degradation: [*every_second, {op: anisotropic, sigma_x: {low: 0.2, high: 5}, sigma_y: {low: 0.2, high: 5}, theta: {low: -3.141593, high: 3.141593}, size: 21, scale: 4}]}
     adaptation: *ada_adapts
   second_order:                 # differentiates through the inner loop, which is therefore shorter
@@ -1170,6 +1215,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
   claims_10_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 10}}
 zooming_slowmo:                 # CVPR 2020: clips of seven frames, of which the network gets four
   published:
+    as_published: true
     training: &zooming_slowmo
       <<: *basicvsr
       iterations: 600000
@@ -1189,6 +1235,7 @@ zooming_slowmo:                 # CVPR 2020: clips of seven frames, of which the
       rate: 1.0e-3
 temporal_profile:               # ACM MM 2020; the training recipe is ours
   published:
+    as_published: true
     training: {<<: *zooming_slowmo, losses: [{kind: l1, weight: 1}, {kind: l1, weight: 1, of: between}], degradation: [*every_second, {op: bicubic, scale: 4}]}
   small:
     options: {channels: 16, profile_blocks: 2, blocks: 3}

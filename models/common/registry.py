@@ -30,7 +30,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common import foreign
-from models.common.foreign import guard
+from models.common.foreign import attributes, guard
 from models.common.frozen import Frozen, Source
 from models.common.weights import Published
 
@@ -85,6 +85,8 @@ class Network(nn.Module):
         allows_shortcuts: whether it works with channels-last tensors, native kernels and inference
             mode; None to decide by `takes_shortcuts`.
         wraps_foreign: whether its layers are defined outside this package, although its class is not.
+        vsr_attributes: the plain attributes that a foreign network needs beside its parameters and
+            buffers, see `foreign/attributes.py`. They are a part of its state dict.
     """
 
     name: str
@@ -112,6 +114,7 @@ class Network(nn.Module):
     pad_to: int = 1
     allows_shortcuts: bool | None = None
     wraps_foreign: bool = False
+    vsr_attributes: Tensor | None = None
 
     def eval(self) -> Self:
         """Set evaluation mode and return the network, even if an override of `train` does not."""
@@ -119,12 +122,28 @@ class Network(nn.Module):
         return self
 
     def _save_to_state_dict(self, destination: Any, prefix: str, keep_vars: bool) -> None:
-        """Also note the name and options in PyTorch's metadata, which `checkpoints.load` reads."""
+        """Add `vsr_attributes`, and the name and options as metadata for `checkpoints.load`."""
         super()._save_to_state_dict(destination, prefix, keep_vars)
+        if self.vsr_attributes is not None:
+            destination[prefix + attributes.KEY] = self.vsr_attributes
         if hasattr(destination, "_metadata") and hasattr(self, "options"):
             frozen = {name: asdict(source) for name, source in self.frozen_sources.items()}
             note = {"network": self.name, "options": self.options, "frozen": frozen}
             destination._metadata[prefix[:-1]]["vsr"] = json.dumps(note, default=repr)
+
+    def _load_from_state_dict(self, state: Any, prefix: str, *others: Any) -> None:
+        """Also take `vsr_attributes`, if this is a foreign network."""
+        key = prefix + attributes.KEY
+        self.keep_attributes(state.pop(key) if key in state and is_foreign(self) else None)
+        if self.vsr_attributes is not None:
+            attributes.assign(self, self.vsr_attributes)
+        super()._load_from_state_dict(state, prefix, *others)
+
+    def keep_attributes(self, packed: Tensor | None) -> None:
+        """Set `vsr_attributes`, without changing the attributes themselves."""
+        vars(self).pop(attributes.KEY, None)
+        if packed is not None:
+            self.vsr_attributes = packed
 
     def output_frames(self, frames: int) -> int:
         """Number of output frames for a clip of `frames` frames."""

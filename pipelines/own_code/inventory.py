@@ -26,8 +26,8 @@ import torch
 from torch import Tensor, nn
 
 from models.common import foreign
+from models.common.foreign import plain
 from models.common.foreign.state import Generator, names_in
-from pipelines.own_code import plain
 
 _OF_EVERY_MODULE = set(vars(nn.Module()))
 _SAMPLED_VALUES = 4096

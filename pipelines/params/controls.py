@@ -73,7 +73,7 @@ def settings(params: Params, name: str) -> Settings:
     profile = params.methods[entry.method][entry.profile]
     prior = params.priors_for(name) if isinstance(entry.prior, list) else entry.prior
     own: Settings = {"method": entry.method, "prior": prior}
-    own |= profile.model_dump(mode="json", exclude={"training"})
+    own |= profile.model_dump(mode="json", exclude={"training", "as_published"})
     if name in params.baselines:
         return _flat(own | entry.model_dump(include={*_PRETRAINED}))
     experiment = params.experiments[name]

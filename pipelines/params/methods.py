@@ -12,6 +12,7 @@ from pydantic import (
     Field,
     PositiveFloat,
     PositiveInt,
+    PrivateAttr,
     model_validator,
 )
 
@@ -28,7 +29,7 @@ from pipelines.params.base import (
     optional,
 )
 from pipelines.params.degradations import Range, Recipe, scale_range
-from pipelines.params.optimisation import Learning, Losses, Precision
+from pipelines.params.optimisation import Learning, Losses, Precision, keeps_initial_weights
 from pipelines.params.own_code import WorkspacePath
 from pipelines.params.own_code import check_reference as check_reference
 from pipelines.params.priors import NO_PRIOR, PriorNames, TakenPriors, names_in
@@ -65,6 +66,17 @@ class Schedule(Learning):
     """The steps between validations. Each writes a checkpoint that `--weights` can load."""
     seed: Seed
     """The seed of the initial weights, the crops and their degradations."""
+    _as_published: bool = PrivateAttr(default=False)
+
+    @property
+    def as_published(self) -> bool:
+        """Whether the profile of this recipe has `as_published: true`."""
+        return self._as_published
+
+    @property
+    def warms_up_average(self) -> bool:
+        """Whether the decay of the moving average starts low, because the training is short."""
+        return not self.as_published and keeps_initial_weights(self.ema, self.iterations)
 
     @model_validator(mode="after")
     def _check_own_periods(self) -> Schedule:
@@ -161,11 +173,12 @@ class Training(Schedule, Losses):
     upright: bool = False
     """Neither flip nor transpose crops."""
     flips: Flips | None = optional()
-    """The flips that a crop gets, each with probability 1/2; by default all three."""
+    """The flips that a crop gets, each with probability 1/2; by default all three. Those that
+    would turn an anisotropic blur of stored LR clips are left out."""
     keep_misregistration: bool | None = optional()
     """Flip stored LR and HR crops in place, as BasicSR does. That moves LR against HR if its pixels
     are not centred on their HR blocks: by 3 pixels under `bd_duf_x4`. By default the HR crop is
-    moved to make up for it."""
+    moved to make up for it. The flips may then also turn an anisotropic blur."""
     reverse: bool | None = optional()
     """Play a sample backwards with probability 1/2."""
     intervals: Annotated[list[PositiveInt], Field(min_length=1)] | None = optional()
@@ -357,8 +370,19 @@ class Profile(Strict):
     files: list[WorkspacePath] | None = optional()
     """Files or folders that your network reads through a library that bypasses Python, such as
     OpenCV. Other files are noticed without this key."""
+    as_published: bool | None = optional()
+    """Train as the authors' code does, even where that harms the result: the moving average has its
+    full decay from the first step, and `flips` may turn an anisotropic blur. The papers' profiles
+    and imports from BasicSR set it. A profile that inherits their `training` does not get it."""
     training: Training | None = None
     adaptation: Adaptation | None = None
+
+    @model_validator(mode="after")
+    def _tell_the_recipe(self) -> Self:
+        # The key is not one of the recipe's, so that neither `inherits` nor YAML's `<<` copies it.
+        if self.training is not None and self.as_published:
+            self.training._as_published = True
+        return self
 
     @property
     def arguments(self) -> dict[str, Any]:

@@ -136,6 +136,11 @@ class Period(Strict):
     weight: Annotated[float, Field(gt=0, le=1)]
 
 
+def keeps_initial_weights(ema: float | None, steps: int) -> bool:
+    """Whether over a quarter of a plain moving average is the initial weights after `steps`."""
+    return ema is not None and ema**steps > 0.25
+
+
 class Learning(Strict):
     """The optimiser and learning-rate schedule of one network."""
 
@@ -161,7 +166,9 @@ class Learning(Strict):
     """The maximum norm of the gradient; null for no clipping."""
     ema: Annotated[float, Field(gt=0, lt=1)] | None
     """The decay of an exponential moving average of the weights; null for none. The averaged
-    weights are the ones that are validated and saved."""
+    weights are the ones that are validated and saved. If the training is so short that more than
+    a quarter of the average would be initial weights, the decay starts at 0.1 and rises towards
+    `ema`, so that the average spans about the last tenth of the steps."""
 
     @field_validator("final_rate")
     @classmethod

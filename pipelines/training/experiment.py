@@ -15,15 +15,17 @@ from models.diffusion.prompted import Prompted
 from pipelines import networks
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.params import Experiment, Params, Profile, Training
+from pipelines.params.augmentation import Flip
 from pipelines.params.methods import published_profile
 from pipelines.params.own_code import OwnCode, entries_in
 from pipelines.params.references import IN_STEP
 from pipelines.priors import guides
 from pipelines.restoring.prompts import tell
+from pipelines.support.console.notes import show
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from pipelines.training.batches import captions
+from pipelines.training.batches import captions, symmetry
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.preflight import check_discriminator, rehearsal
 from pipelines.training.restoration import Restoration
@@ -112,6 +114,8 @@ class Setup:
         check_discriminator(network, training)
         if is_foreign(network) and not network.frozen:
             rehearsal.check_shapes(network, training, self._test_shapes(network.scale))
+        flipped, flip_notes = symmetry.without_turning_flips(training, self.turning_flips(training))
+        show(flip_notes)
         choices: dict[str, object] = {"start": entry.start, "profile": entry.profile}
         for part, source in network.frozen_sources.items():
             choices[f"pretrained.{part}"] = {"sha256": source.sha256, "licence": source.licence}
@@ -126,6 +130,7 @@ class Setup:
             "notes": [
                 *filter(None, [beginning.note]),
                 *cut_notes,
+                *flip_notes,
                 *own_code_note(training),
                 *_adaptation_note(profile),
                 *profile_note(self.loaded.methods[entry.method], entry),
@@ -145,7 +150,7 @@ class Setup:
             restoration_task,
             entry.method,
             profile.arguments,
-            training,
+            flipped,
             *inputs,
             strict=self._is_strict,
         )
@@ -159,6 +164,21 @@ class Setup:
                 build = partial(_with_captions, build, hr, prompt or "")
                 record["notes"] += captions.notes(hr)
         return build, record
+
+    def turning_flips(self, training: Training) -> set[Flip]:
+        """Return the flips that would change the degradation of the experiment's stored LR clips.
+
+        Raises:
+            VSRError: the blur has to be measured, and the clips are not here or do not fit.
+        """
+        if not symmetry.may_leave_out_flips(training):
+            return set()
+        steps = self.loaded.recipes.get(self.entry.degradation)
+        turning = symmetry.turning_steps(steps or [])
+        if steps is None or any(entries_in(steps)):
+            hr, lr = Store(self.data / "hr" / self.entry.corpus), Store(self.data / self.frames)
+            turning |= symmetry.turning_measured(hr, lr)
+        return turning
 
     def _test_shapes(self, scale: float) -> Iterator[rehearsal.Shape]:
         """Yield (frames, height, width) of each LR clip that will be validated or tested on.

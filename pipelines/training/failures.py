@@ -69,7 +69,9 @@ def margins(recipe: Schedule) -> Margins:
 
 def average_may_lag(recipe: Schedule, steps: int) -> bool:
     """Whether a moving average spans more than a tenth of a training of that many steps."""
-    return recipe.ema is not None and steps * (1 - recipe.ema) < 10
+    if recipe.ema is None or recipe.warms_up_average:
+        return False
+    return steps * (1 - recipe.ema) < 10
 
 
 def find(

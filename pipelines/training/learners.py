@@ -9,6 +9,7 @@ from torch import Tensor, distributed, nn
 from torch.optim.swa_utils import get_ema_multi_avg_fn
 
 from models.common.deform import GuidedDeformConv
+from models.common.foreign import attributes
 from models.common.registry import is_foreign, takes_shortcuts
 from models.diffusion.prompted import Prompted
 from models.native.convolution import use_native
@@ -98,6 +99,7 @@ class Learner:
         is_own = isinstance(self.learning.optimiser, OwnOptimiser)
         optimisation = (OwnOptimisation if is_own else Optimisation)(self.learning, self.groups)
         self._optimisation = optimisation
+        self._warms_up_average = schedule.warms_up_average
         self._average = None
         if self.learning.ema is not None or optimisation.has_evaluation_weights:
             self._average = duplicate(self.network).requires_grad_(False)
@@ -122,8 +124,8 @@ class Learner:
         """Return `network` or `final` for a validation: itself, or a copy if it is foreign.
 
         The copy is created anew and given the state dict, like the network that will be tested. So
-        a flag that the training has set cannot spoil the validation, and nothing that a validation
-        clip leaves behind can spoil the training.
+        a flag that a training clip has set cannot spoil the validation, and nothing that a
+        validation clip leaves behind can spoil the training.
         """
         if not (is_foreign(network) and hasattr(network, "options")):
             return network.eval()
@@ -217,7 +219,7 @@ class Learner:
         self._check(loss, terms, norm, step, rate)
         self._optimisation.step(self._scaler, step)
         self._scaler.update()
-        self._update_average()
+        self._update_average(step)
         metrics = {"loss": loss.item(), "rate": rate, "gradient": norm.item()}
         if len(terms) > 1:
             metrics |= {f"loss/{name}": term.item() for name, term in terms.items()}
@@ -260,7 +262,9 @@ class Learner:
                     "start over."
                 )
         try:
-            self.network.load_state_dict(state["network"])
+            weights = dict(state["network"])
+            weights.pop(attributes.KEY, None)  # the state's `variables` have their present values
+            self.network.load_state_dict(weights)
             self._optimisation.restore(state["optimiser"])
             if self._average is not None:
                 self._average.load_state_dict(state["average"])
@@ -290,7 +294,7 @@ class Learner:
         )
 
     @torch.no_grad()
-    def _update_average(self) -> None:
+    def _update_average(self, step: int) -> None:
         """Update the exponential moving average of the parameters, and copy the buffers.
 
         A schedule-free optimiser trains other weights than it evaluates. Then the average is that
@@ -305,6 +309,9 @@ class Learner:
                 for copy, parameter in zip(averaged, current, strict=True):
                     copy.copy_(parameter)
             else:
-                get_ema_multi_avg_fn(self.learning.ema)(averaged, current, None)
+                decay = self.learning.ema
+                if self._warms_up_average:  # as TensorFlow's ExponentialMovingAverage
+                    decay = min(decay, (1 + step) / (10 + step))
+                get_ema_multi_avg_fn(decay)(averaged, current, None)
         for name in self._saved_buffers:
             self._average.get_buffer(name).copy_(self.network.get_buffer(name))

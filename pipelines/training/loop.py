@@ -134,6 +134,8 @@ def fit(
         return task.summary(results, step) if rank == 0 or recipe else ({}, {})
 
     def validate(step: int) -> Metrics:
+        if isinstance(schedule, Training):
+            variables.save_attributes(task.learners[0], schedule, validation_group)
         if not validates:
             return {}
         metrics, images = summary(step)
@@ -148,11 +150,6 @@ def fit(
         unaveraged: Metrics = {}
         if validates and failures.average_may_lag(schedule, steps):
             unaveraged = summary(steps, task.learners[0].network)[0]
-        if rank == 0 and task.views:
-            learner = task.learners[0]
-            variables.compare_copies(
-                learner, lambda copy: task.validate(copy, task.views[0], device)
-            )
         # A schedule cannot move within one step, and may not have been due before an early stop.
         judged = task.learners if 1 < steps == schedule.iterations else []
         unmoved = [learner.name for learner in judged if learner.rate_stood_still]

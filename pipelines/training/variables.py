@@ -7,18 +7,23 @@ must still differ from a plain loop, a warning names the variables.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 import torch
-from torch import nn
+from torch import distributed, nn
 
+from models import Network
+from models.common.foreign import plain
 from models.common.foreign.state import Snapshot, sources_of
 from models.common.registry import is_foreign
-from pipelines.own_code import Piece, plain, results
+from pipelines.own_code import Piece
 from pipelines.own_code.inventory import Inventory
+from pipelines.params import Training
 from pipelines.support.console.notes import Note, briefly, show
+from pipelines.training import attributes
 from pipelines.training.learners import Learner
 
 Saved = dict[str, Any]
@@ -184,33 +189,29 @@ class OwnVariables:
             remaining,
         )
 
-    @torch.no_grad()
-    def compare_copies(self, learner: Learner, validate: Callable[[nn.Module], object]) -> None:
-        """Warn if the trained network needs variables that its weights file will not hold.
+    def save_attributes(
+        self, learner: Learner, recipe: Training, group: distributed.ProcessGroup | None = None
+    ) -> attributes.Needed:
+        """Add the plain attributes that a learner's network needs to its state dict.
 
-        Args:
-            learner: the one whose network is the result of the training.
-            validate: restores a clip with a copy of that network.
+        The moving average gets them too. If there is a `group`, all its ranks must call this, and
+        they get the attributes of rank 0, as they get its buffers.
         """
-        tracked = self._tracked.get(f"the {learner.name}")
-        if tracked is None or not hasattr(learner.network, "options"):
-            return
-        saved = tracked.save()
-        own = {name: value for name, value in saved["values"].items() if name.startswith(_OWN)}
-        if not own:
-            return
-        frames = []
-        for values in {}, own:
+        network, final = learner.network, learner.final
+        needed = [attributes.Needed()]
+        if f"the {learner.name}" not in self._tracked or not hasattr(network, "options"):
+            return needed[0]
+        assert isinstance(network, Network) and isinstance(final, Network)
+        network.keep_attributes(None)
+        if group is None or group.rank() == 0:
+            new_instance: Any = partial(learner.to_validate, network)
             with self.validating(learner):
-                copy = learner.to_validate(learner.final)
-                Tracked(copy, is_network=True).restore({"values": values, "lost": []}, self._device)
-                frames.append(results.copied(validate(copy)))
-        if not results.agree(frames[0], frames[1], self._device.type):
-            self._warn(
-                "the trained network restores other frames with its values of {}, but validation "
-                "and tests use those of the constructor: keep what it learns with `register_buffer`",
-                list(own),
-            )
+                needed[0] = attributes.needed_by(network, recipe, new_instance)
+        if group is not None:
+            distributed.broadcast_object_list(needed, group=group)
+        network.keep_attributes(needed[0].packed)
+        final.keep_attributes(needed[0].packed)
+        return needed[0]
 
     @contextmanager
     def unchanged(self) -> Iterator[None]:

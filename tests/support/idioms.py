@@ -245,7 +245,7 @@ IDIOMS = {
     "order of a set": Idiom(
         "n = sum(int(name) * place**2 for place, name in enumerate(set(map(str, range(50))))) % 997",
         piece=REFUSED,
-        network=WARNED,
+        network=REFUSED,
         cause="the order of a set",
     ),
     "albumentations on self": of_albumentations("self.compose", init=f"self.compose = {COMPOSE}"),

@@ -163,6 +163,8 @@ def _why_not_continued(today: Today, stage: str, schedule: Schedule) -> str | No
     shortened = usable_checkpoints.shortened(new, done)
     if shortened.digest != old.digest:
         return changed_settings_or_code(old, shortened) or "its inputs changed too"
+    if usable_checkpoints.averages_differently(new, done):
+        return "its moving average warms up only in a training that is too short for its `ema`"
     if has_cosine_over_all_steps(schedule):
         return (
             "its learning rate follows a cosine over all `iterations`, which changes every step; "

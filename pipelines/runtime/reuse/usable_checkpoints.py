@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from pipelines.graph.key import Key
+from pipelines.params.optimisation import keeps_initial_weights
 from pipelines.runtime.dvc import lineage
 from pipelines.support.disk import atomic
 
@@ -63,6 +64,8 @@ class Label:
         ):
             return False
         if self.iterations < iterations:
+            if averages_differently(key, self.iterations):
+                return False
             key = shortened(key, self.iterations)
         return self.procedure == procedure_of(key) if on_any_inputs else self.key == key.digest
 
@@ -93,6 +96,15 @@ def leading_to(key: Key, home: Path) -> Iterator[tuple[Path, Label]]:
         for folder, label in labelled(home / parent):
             if label.leads_to(key):
                 yield folder, label
+
+
+def averages_differently(key: Key, iterations: int) -> bool:
+    """Whether the moving average warms up with fewer `iterations`, but not with those of `key`."""
+    if key.settings.get("as_published"):
+        return False
+    ema = key.settings.get("training.ema")
+    is_short = keeps_initial_weights(ema, key.settings[ITERATIONS])
+    return keeps_initial_weights(ema, iterations) and not is_short
 
 
 def shortened(key: Key, iterations: int) -> Key:

@@ -84,6 +84,7 @@ def translate(
     )
     weights = network.weights_of(options, fork)
     if training_set:
+        profile["as_published"] = True
         profile["training"] = recipe.training_of(
             options, fork, model, network_class, training_set, takes, gpus
         )

@@ -46,10 +46,15 @@ _EXPLAINED = 0.5
 
 @dataclass(frozen=True)
 class Measured:
-    """A measured offset (down, right), and its largest likely error on each axis, in HR pixels."""
+    """A measured offset (down, right), and its largest likely error on each axis, in HR pixels.
+
+    `stretch` says how far the blur is from round, in squared LR pixels: its vertical variance minus
+    its horizontal one, and the same difference between the two diagonals.
+    """
 
     offset: np.ndarray
     error: np.ndarray
+    stretch: np.ndarray
 
     def rounded(self) -> Offset:
         """Return the offset, with each value at a multiple of 0.5 if it may well be one."""
@@ -79,6 +84,7 @@ class Offsets:
 
     Attributes:
         found: the offsets of the clips that were looked at beforehand, by the clips' names.
+        measured: the measurements of the clips whose steps do not tell, likewise.
     """
 
     def __init__(self, hr: Store, lr: Store, clips: Sequence[Clip], scale: int) -> None:
@@ -94,6 +100,7 @@ class Offsets:
         sampled = unknown[:: math.ceil(len(unknown) / _MEASURED_CLIPS) or 1]
         by_clip = {clip.name: self._measure(clip) for clip in sampled}
         measured = {name: each for name, each in by_clip.items() if each is not None}
+        self.measured = measured
         common = _mean(list(measured.values()))
         if common is None or all(map(common.agrees_with, measured.values())):
             shared = common.rounded() if common else CENTRED
@@ -149,7 +156,8 @@ def _mean(measurements: Sequence[Measured]) -> Measured | None:
         return None
     offsets = np.array([each.offset for each in measurements])
     errors = np.array([each.error for each in measurements])
-    return Measured(np.average(offsets, 0, errors**-2), np.average(errors, 0, errors**-2))
+    stretches = np.array([each.stretch for each in measurements])
+    return Measured(*(np.average(values, 0, errors**-2) for values in (offsets, errors, stretches)))
 
 
 def measure(lr: np.ndarray, hr: np.ndarray, scale: int) -> Measured | None:
@@ -188,7 +196,10 @@ def measure(lr: np.ndarray, hr: np.ndarray, scale: int) -> Measured | None:
     rounding = 1 / 12  # the variance of rounding to 8 bits
     standard_error = np.sqrt(np.diag(covariance) * max(residual.var(), rounding))
     error = standard_error * (_ERRORS + _BIAS * math.sqrt(len(target)))
-    return Measured(offset, error + np.abs(step))  # a fit that has not settled is that uncertain
+    error += np.abs(step)  # a fit that has not settled is that uncertain
+    # By the heat equation, a Gaussian changes with its variance by half of its second derivative.
+    stretch = weights[len(_SIGMAS) : len(_SIGMAS) + 2] * (4, 2) / scale**2
+    return Measured(offset, error, stretch)
 
 
 def _whole_offset(lr: np.ndarray, hr: np.ndarray, scale: int) -> np.ndarray:

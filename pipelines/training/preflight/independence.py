@@ -65,12 +65,11 @@ def check(create: Callable[[], Network], side: int) -> list[Note]:
         in_turn = fresh.submit(partial(in_new_process, [A, B, A])).result()
         if in_turn is not None and not agree([alone, in_turn], device):
             raise _refusal(network, in_turn)
-        warning = (
-            f"{network.name} gives other frames in a fresh process, so its tests may differ from "
-            "its validation and from run to run: it seems to read a global variable that a "
-            "training changes, or the order of a set"
+        raise VSRError(
+            f"{network.name} gives other frames in a fresh process, so its tests would not score "
+            "the trained network: it seems to read a global variable that a training changes, or "
+            "the order of a set; keep that variable on `self`, or sort the set."
         )
-        return [Note(warning, "warning")]
     if here.changing:
         warning = (
             f"{network.name} keeps {what_it_keeps(here)} from clip to clip: although the frames of "

@@ -24,10 +24,13 @@ from pipelines.restoring.runners import prepared
 from pipelines.restoring.speed import PLAIN
 from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
+from pipelines.training.attributes import Needed
 from pipelines.training.batches.microbatches import is_out_of_memory
 from pipelines.training.costs.memory import Shapes
+from pipelines.training.learners import Learner
 from pipelines.training.preflight import independence
 from pipelines.training.restoration import Restoration
+from pipelines.training.variables import OwnVariables
 
 Shape = tuple[int, int, int]
 """The number, height and width of LR frames."""
@@ -50,25 +53,40 @@ def rehearse(network: Network, training: Training) -> list[Note]:
     shape = training.clip_length * (1 + training.mirror), training.crop, training.crop
     try:
         with torch.random.fork_rng(devices=[]):
-            if any(parameter.requires_grad for parameter in network.parameters()):
-                _step(network, training)
+            needed = attributes_after_a_step(network, training)
             with tempfile.TemporaryDirectory() as folder:
                 with _explain_errors(network, "to be saved and loaded"):
                     models.save(network, file := Path(folder) / "model.safetensors")
                     loaded = models.load(file)
                 before, after = (_restore_random_clip(each, shape) for each in (network, loaded))
-                same = before.allclose(after, atol=1 / 255, equal_nan=True)
+                level = before.nan_to_num().abs().max().clamp(min=1).item() / 255
+                same = before.allclose(after, atol=level, equal_nan=True)
                 warned = independence.check(partial(networks.load, file), training.crop)
     except VSRError as error:
         if _lacks_hardware(error):
             return [Note(f"this machine cannot try the network: {error}".rstrip("."), "warning")]
         raise
-    differs = (
-        f"{network.name} gives other frames after it is saved and loaded: keep all that it draws "
-        "or learns in parameters, or with `register_buffer`"
-    )
-    faults = [None if same else differs, _fault_at_other_shapes(loaded, training)]
-    return [*warned, *(Note(fault, "warning") for fault in faults if fault)]
+    if not same and not needed.of_last_clip:
+        raise VSRError(
+            f"{network.name} gives other frames after it is saved and loaded: keep all that it "
+            "draws or learns in parameters, buffers, or numbers and tensors on `self`."
+        )
+    fault = _fault_at_other_shapes(loaded, training)
+    return [*warned, Note(fault, "warning")] if fault else warned
+
+
+def attributes_after_a_step(network: Network, training: Training) -> Needed:
+    """Train a network for one step, and add the attributes that it then needs to its state dict.
+
+    Raises:
+        VSRError: the network fails.
+    """
+    if not any(parameter.requires_grad for parameter in network.parameters()):
+        return Needed()
+    learner = _step(network, training)
+    with _explain_errors(network, "to be saved and loaded"):
+        variables = OwnVariables([learner], {}, _device(), is_divided=False, warns=False)
+        return variables.save_attributes(learner, training)
 
 
 def any_recipe(network: Network, clip: Shape) -> Training:
@@ -132,7 +150,7 @@ def _fault_at_other_shapes(network: Network, training: Training) -> str | None:
     return None
 
 
-def _step(network: Network, training: Training) -> None:
+def _step(network: Network, training: Training) -> Learner:
     """Take a step of the recipe in float32, without the losses that need other networks."""
     losses = [
         loss
@@ -161,6 +179,7 @@ def _step(network: Network, training: Training) -> None:
         learner.enable_gradients(0)
         with network.register_forward_hook(_check_output, with_kwargs=True):
             learner.update(task.loss(learner.name, batch), 0)
+    return learner
 
 
 def _restore_random_clip(network: Network, shape: tuple[int, ...]) -> Tensor:

@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from models import Network
 from models.backbones.adapter import PREFIX, Adapter
+from models.common.foreign import attributes
 from models.common.frozen import Frozen
 from pipelines import networks
 from pipelines.params.methods import PIPELINE
@@ -127,6 +128,8 @@ def begin_with(network: Network, folder: Path, strict: bool = True) -> Beginning
                 fresh += [prefix + name for name in wanted if name not in fitting]
                 stored, wanted = fitting, {name: wanted[name] for name in fitting}
             _copy(stored, wanted, failure, prefix)
+        if source.vsr_attributes is not None:
+            _take_attributes(scope, source, failure)
         copied |= {prefix + module for module in shared}
         for name in [part] if part else shared:
             random.pop(name, None)
@@ -156,6 +159,21 @@ def begin_with(network: Network, folder: Path, strict: bool = True) -> Beginning
     notes += [f"its {part} begins at random" for part in untouched]
     missing = [key for key, _ in network.named_parameters() if not _is_inside(key, copied)]
     return Beginning("; ".join(notes), (*random, *untouched), (*missing, *fresh))
+
+
+def _take_attributes(target: nn.Module, source: Network, failure: str) -> None:
+    """Give a network the plain attributes without which the weights of `source` are of no use.
+
+    Raises:
+        VSRError: it has no place for them; `failure` begins the message.
+    """
+    assert source.vsr_attributes is not None
+    try:
+        attributes.assign(target, source.vsr_attributes)
+    except ValueError as error:
+        raise VSRError(f"{failure}: {error}; choose another start.") from error
+    if isinstance(target, Network):
+        target.keep_attributes(source.vsr_attributes)
 
 
 def _child_like(network: Network, source: Network) -> str | None:
@@ -198,7 +216,7 @@ def _by_module(network: nn.Module, wanted: Callable[[str], bool] | None = None) 
     """
     modules: dict[str, State] = {}
     for name, value in network.state_dict().items():
-        if wanted is None or wanted(name):
+        if name != attributes.KEY and (wanted is None or wanted(name)):
             modules.setdefault(_module_of(name, network), {})[name] = value
     return modules
 

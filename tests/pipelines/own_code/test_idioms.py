@@ -12,18 +12,21 @@ import pytest
 import torch
 from torch.nn import functional as F
 
+import models
 from models.common import registry
+from models.common.foreign import attributes
 from pipelines.own_code import OwnCodeError, Piece, forked, fresh
 from pipelines.params.augmentation import Augmentation
 from pipelines.params.own_code import OwnCode
 from pipelines.restoring.measure.caches import fill_caches
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
-from pipelines.training import loop
+from pipelines.training import loop, saved_network
 from pipelines.training.batches.augmentation import OwnAugmentation
 from pipelines.training.batches.samplers import Stored
-from pipelines.training.preflight import independence, trials
+from pipelines.training.preflight import independence, rehearsal, trials
 from pipelines.training.restoration import Restoration
+from pipelines.training.starts.warm_start import begin_with
 from pipelines.training.state import final_weights, load, save
 from tests.support import idioms, moving
 from tests.support.idioms import EQUAL, IDIOMS, ISOLATED, REFUSED, WARNED, plain_import, write
@@ -175,7 +178,8 @@ def train(idiom, folder, stores, **options):
     recipe = recipe_with(write(idiom, folder, "as_loss"))
     network = idioms.network_of(write(idiom, folder, "as_layer"))
     task = Restoration(network, recipe, Stored(recipe, *stores))
-    return final_weights(loop.fit(task, recipe, on_validate=lambda *_: None, **options))
+    weights = final_weights(loop.fit(task, recipe, on_validate=lambda *_: None, **options))
+    return {name: value for name, value in weights.items() if name != attributes.KEY}
 
 
 def train_plainly(idiom, folder, stores):
@@ -236,10 +240,106 @@ def test_a_checkpoint_of_an_earlier_release_resumes_with_a_warning(tmp_path, sto
     assert "the training resumed without `self.mine.calls`" in warnings()
 
 
-@pytest.mark.parametrize(("name", "is_needed"), [("counter", True), ("initialised once", False)])
-def test_a_variable_that_the_weights_lack_is_named(name, is_needed, tmp_path, stores, warnings):
-    train(IDIOMS[name], tmp_path, stores)
-    assert ("other frames with its values of `self.mine." in warnings()) == is_needed
+MEASURED = "if self.training and not self.ready: self.spread, self.ready = 1 + x.std(), True\n"
+LEARNT = {
+    "counter": IDIOMS["counter"],
+    "array": IDIOMS["array"],
+    "unsaved buffer": IDIOMS["unsaved buffer"],
+    "object": IDIOMS["object"],
+    "measured once": idioms.Idiom(
+        MEASURED + "n = self.spread", "self.spread, self.ready = 1, False"
+    ),
+    "measured in any mode": idioms.Idiom(
+        "if self.spread is None: self.spread = x.max()\nn = self.spread", "self.spread = None"
+    ),
+    "initialised in any mode": idioms.Idiom(
+        "if not self.ready: self.gain.data.fill_(0.5); self.ready = True\nn = self.gain",
+        "self.gain = nn.Parameter(torch.ones(())); self.ready = False",
+    ),
+    "drawn": idioms.Idiom("n = self.gain", "self.gain = torch.rand(3, 1, 1) + random.random()"),
+    "layer in a list": idioms.Idiom("x = self.all[0](x)", "self.all = [nn.Conv2d(3, 3, 1)]"),
+}
+
+
+def trained(idiom, folder, stores, **changes):
+    """Return a network after its training, and the same network as it is saved and loaded."""
+    recipe = recipe_with(write(IDIOMS["no state"], folder)).model_copy(update=changes)
+    file = write(idiom, folder)
+    network = idioms.network_of(file)
+    task = Restoration(network, recipe, Stored(recipe, *stores))
+    weights = final_weights(loop.fit(task, recipe, on_validate=lambda *_: None))
+    saved = registry.create("layered", file=str(file))
+    saved.load_state_dict(weights)
+    saved_network.write(folder / "saved", saved, {"name": "saved", "notes": ["trained"]})
+    return network.eval(), models.load(folder / "saved" / saved_network.WEIGHTS)
+
+
+@pytest.mark.parametrize("name", LEARNT)
+def test_the_saved_network_is_the_trained_one(name, tmp_path, stores, warnings):
+    network, loaded = trained(LEARNT[name], tmp_path, stores)
+    successor = registry.create("layered", **loaded.options).eval()
+    begin_with(successor, tmp_path / "saved")
+    with torch.no_grad():
+        expected = idioms.Layered.forward(network, CLIPS[1])
+        assert torch.equal(loaded(CLIPS[1]), expected)
+        assert torch.equal(successor(CLIPS[1]), expected)
+    assert not warnings()
+
+
+@pytest.mark.parametrize("changes", [{"ema": 0.5}, {"keep": "best"}])
+def test_the_average_and_the_best_weights_have_the_attributes(changes, tmp_path, stores):
+    network, loaded = trained(LEARNT["measured once"], tmp_path, stores, **changes)
+    assert loaded.mine.ready and torch.equal(loaded.mine.spread, network.mine.spread)
+
+
+@pytest.mark.parametrize("name", ["initialised once", "lazy cache", "previous frames", "list"])
+def test_caches_and_the_last_clip_are_not_saved(name, tmp_path, stores):
+    _, loaded = trained(IDIOMS[name], tmp_path, stores)
+    assert attributes.KEY not in loaded.state_dict()
+
+
+def test_the_flag_of_a_still_clip_is_not_saved(tmp_path, stores):
+    flag = IDIOMS["flag of a still clip"]
+    by_training = "if self.training: self.is_mirror_extended = True\n"
+    idiom = idioms.Idiom(by_training + flag.forward, flag.init)
+    network, loaded = trained(idiom, tmp_path, stores)
+    assert network.mine.is_mirror_extended and not loaded.mine.is_mirror_extended
+
+
+@pytest.mark.parametrize("name", ["closure", "late object"])
+def test_a_network_that_cannot_be_saved_is_refused_beforehand(name, tmp_path):
+    file = write(IDIOMS[name], tmp_path)
+    with pytest.raises(VSRError, match="other frames after it is saved and loaded"):
+        rehearsal.rehearse(idioms.network_of(file), recipe_with(file))
+
+
+@pytest.mark.parametrize("path", ["self.__class__.scale", "self.forward.func.x", "os.sep", "self"])
+def test_saved_attributes_stay_inside_their_network(path, tmp_path):
+    network = idioms.network_of(write(IDIOMS["no state"], tmp_path))
+    state = network.state_dict() | {attributes.KEY: attributes.pack({path: 1})}
+    with pytest.raises(ValueError, match="no place for its saved attribute"):
+        network.load_state_dict(state)
+
+
+@pytest.mark.parametrize("mode", [torch.no_grad, torch.inference_mode])
+def test_a_module_that_moves_to_the_type_of_its_input_works_on_every_clip(mode, tmp_path):
+    top = (
+        "class Features(nn.Sequential):\n"
+        "    def __init__(self):\n"
+        "        super().__init__(nn.Conv2d(3, 3, 1), nn.BatchNorm2d(3, eps=1e-9))\n"
+        "        self.register_buffer('mean', torch.ones(3, 1, 1))\n"
+        "        nn.init.ones_(self[0].weight), nn.init.zeros_(self[0].bias)\n"
+        "FEATURES = Features().double().eval()"
+    )
+    forward = (
+        "if FEATURES[0].weight.dtype != x.dtype: FEATURES.to(x)\nx = FEATURES(x - FEATURES.mean)"
+    )
+    piece = piece_of(idioms.Idiom(forward, top=top), tmp_path)
+    for seed, clip in enumerate(CLIPS):
+        with mode():
+            result = run_clip(piece, clip, seed)
+        torch.testing.assert_close(result, (clip - 1).sum(2, keepdim=True).expand_as(clip))
+    assert piece.isolation == "reset"
 
 
 def test_an_object_that_a_validation_shares_with_the_training_is_named(tmp_path, stores, warnings):

@@ -134,7 +134,7 @@ def test_a_control_learns_at_the_rates_of_what_seem_is_added_to() -> None:
         one, other = methods[control][profile], methods[guided][of]
         assert one.training and other.training
         apart = {"rate": 0, "groups": []}
-        assert one.training.model_copy(update=apart) == other.training.model_copy(update=apart)
+        assert dict(one.training) | apart == dict(other.training) | apart
         with torch.device("meta"):
             alone, with_seem = (
                 models.create(name, **chosen.options)

@@ -7,10 +7,14 @@ import re
 import numpy as np
 import pytest
 import torch
+from pydantic import TypeAdapter
 from torch import nn
 from torch.nn import functional as F
 
 import models
+from pipelines import params
+from pipelines.params import inheritance, yaml_files
+from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.training import failures, loop
 from pipelines.training.batches.samplers import Degraded
@@ -78,10 +82,11 @@ def clips(folder, train=None, validation=None):
     return store(folder / "hr", {n: (splits[n], [{"rgb": f} for f in frames[n]]) for n in frames})
 
 
-def fit(hr, network=None, **changes):
+def fit(hr, network=None, as_published=False, **changes):
     """Return the warnings, the final state and all that was logged."""
     values = {"iterations": 20, "validate_every": 10, "rate": 0.05, "batch": 2, "clip_length": 1}
     recipe = training(**values | {"groups": [], "ema": None, "degradation": BLURRED} | changes)
+    recipe = params.Profile(training=recipe, as_published=as_published).training
     logged = {}
 
     def log(step, metrics, images=None):
@@ -108,7 +113,7 @@ def own(name, **options):
         (0.0, {"ema": 0.5}, None),
         (0.0, {"final_rate": 0.05}, None),
         (0.0, {"schedule": own("WarmUp", t_in_epochs=False)}, None),
-        (0.0, {"ema": 0.999}, r"moving average lags .* dB below the last .* 98% initial weights"),
+        (0.0, {"ema": 0.999}, None),
         (-2.0, {"rate": 0.01}, r"ended [\d.]+ dB below bicubic, probably because it was too short"),
         (
             -2.0,
@@ -128,6 +133,31 @@ def test_only_a_failed_training_warns(hr, start, changes, expected):
     warnings, _, _ = fit(hr, Sharpener(start), **changes)
     assert len(warnings) == bool(expected)
     assert not expected or re.search(expected, warnings[0]), warnings
+
+
+def test_a_short_training_is_not_lost_in_its_average(hr):
+    def psnr(**changes):
+        return fit(hr, **changes)[1]["selection"]["outcome"]["psnr"]
+
+    assert psnr(ema=0.999) == pytest.approx(psnr(ema=None), abs=0.05)
+
+
+def test_a_published_profile_keeps_its_lagging_average(hr):
+    (warning,), _, _ = fit(hr, as_published=True, ema=0.999)
+    assert re.search(r"moving average lags .* dB below the last .* 98% initial weights", warning)
+
+
+def test_only_the_papers_own_profiles_are_as_published():
+    methods = yaml_files.read(checkout.SHIPPED / params.FILES["methods"])
+    methods["mine"] = {"short": {"training": {"inherits": "safmn.published", "iterations": 120}}}
+    profiles = TypeAdapter(dict[str, dict[str, params.Profile]]).validate_python(
+        inheritance.completed(methods)
+    )
+    assert profiles["mine"]["short"].training.warms_up_average
+    assert not profiles["edvr_m"]["tuned"].training.as_published  # it copies by `<<`
+    for method in profiles.values():
+        published = method.get("published")
+        assert not (published and published.training) or published.training.as_published
 
 
 def test_a_perceptual_training_may_give_up_some_psnr():

@@ -120,14 +120,20 @@ def test_the_flow_network_is_frozen_then_has_a_lower_rate(hr: Store, lr: Store) 
     assert moved == pytest.approx(slow, rel=1e-2)
 
 
-def test_the_average_is_its_recurrence(hr: Store, lr: Store) -> None:
-    recipe = training(iterations=5, groups=flow(0, 0.5), ema=0.8)
+@pytest.mark.parametrize(
+    ("ema", "decays"), [(0.7, [0.7] * 5), (0.8, [1 / 10, 2 / 11, 3 / 12, 4 / 13, 5 / 14])]
+)
+def test_the_average_is_its_recurrence(
+    hr: Store, lr: Store, ema: float, decays: list[float]
+) -> None:
+    """After five steps, 17 % of a plain average are initial weights at 0.7, and 33 % at 0.8."""
+    recipe = training(iterations=5, groups=flow(0, 0.5), ema=ema)
     task = small_task(hr, lr, recipe)
     expected = copy.deepcopy(task.network.state_dict())
 
     def follow(step: int, metrics: Metrics) -> None:
         for key, value in task.network.state_dict().items():
-            expected[key] = 0.8 * expected[key] + 0.2 * value
+            expected[key] = decays[step - 1] * expected[key] + (1 - decays[step - 1]) * value
 
     state = loop.fit(task, recipe, on_log=follow)
     for key, value in final_weights(state).items():

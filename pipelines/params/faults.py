@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from humanize import natural_list
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
@@ -169,9 +170,9 @@ def _missing_keys(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDet
         text = f"the key {_describe_key(fault, schema, 0)} is missing: add it"
     else:
         above, _ = _follow(schema, place)
-        *names, last = (_describe_key(other, schema, len(above)) for other in missing)
+        names = [_describe_key(other, schema, len(above)) for other in missing]
         owner = f" of {'.'.join(above)!r}" if above else ""
-        text = f"the keys {', '.join(names)} and {last}{owner} are missing: add them"
+        text = f"the keys {natural_list(names)}{owner} are missing: add them"
     # An inherited key is replaced as a whole, so `inherits` cannot supply the keys inside one.
     if in_recipe and any(len(other["loc"]) == len(place) + 1 for other in missing):
         text += ", or start from a complete recipe with a line such as `inherits: basicvsr.small`"

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import csv
+import io
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import TypeVar
 
 from pipelines.support.text import visible
@@ -30,6 +31,13 @@ def header(line: str, *columns: Collection[str]) -> tuple[str, list[str]] | None
         if not any(set(column).isdisjoint(headings) for column in columns):
             return separator, headings
     return None
+
+
+def to_csv(rows: Iterable[Iterable[object]]) -> str:
+    """The text of a CSV file with these rows, in which no cell is a formula."""
+    text = io.StringIO()
+    csv.writer(text, lineterminator="\n").writerows(map(as_text, row) for row in rows)
+    return text.getvalue()
 
 
 def as_text(value: T) -> T | str:

@@ -94,7 +94,7 @@ def with_entry(text: str, keys: Keys, entry: str) -> str:
         if is_empty or not node.flow_style:
             column = key.start_mark.column + 2 if is_empty else node.value[0][0].start_mark.column
             lines.insert(_end_line(lines, key, node), textwrap.indent(entry, " " * column))
-            return "\n".join([*lines, ""])
+            return _valid("\n".join([*lines, ""]), keys)
     values = values_of(text)  # lines cannot be added to `{a: 1}` or to an alias
     parent = _value(values, keys[:-1])
     parent[keys[-1]] = (parent.get(keys[-1]) or {}) | values_of(entry)
@@ -481,6 +481,18 @@ def _differences(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
 def _nodes(text: str) -> Any:
     """The root node of a YAML text. It is shared, so callers must not change it."""
     return yaml.compose(text, yaml.CSafeLoader)
+
+
+def _valid(text: str, keys: Keys) -> str:
+    """Return a text with a new entry, unless that has an alias whose anchor was left behind."""
+    try:
+        _nodes(text)
+    except yaml.YAMLError as error:
+        raise VSRError(
+            f"an entry cannot be added to {'.'.join(keys)!r} as it is written: write it out "
+            "without anchors and aliases."
+        ) from error
+    return text
 
 
 def _entry_nodes(text: str, keys: Keys) -> tuple[Any, Any]:

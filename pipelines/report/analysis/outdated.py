@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import csv
-import io
 from collections import defaultdict
 from collections.abc import Iterable
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import tables
-from pipelines.support.spreadsheets import as_text
+from pipelines.support.spreadsheets import to_csv
 
 COLUMNS = ("method", "test pair", "outdated scores", "reason", "to renew it")
 
@@ -57,11 +55,7 @@ def lines(params: Params, cells: Iterable[Cell]) -> list[str]:
 
 def as_csv(listed: list[Row]) -> str:
     """The rows as a CSV file."""
-    text = io.StringIO()
-    csv.writer(text, lineterminator="\n").writerows(
-        [COLUMNS, *(map(as_text, row) for row in listed)]
-    )
-    return text.getvalue()
+    return to_csv([COLUMNS, *listed])
 
 
 def _scores(cell: Cell) -> str:

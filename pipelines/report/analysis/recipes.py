@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from humanize import natural_list
 from pydantic import BaseModel
 
 from pipelines.params import Choice, Schedule, Step
@@ -125,8 +126,7 @@ def _kinds_of_damage(steps: Sequence[Step]) -> str:
     for kind in "blur", "noise", "compression", "dropped frames":
         if any(effect.endswith(kind) for effect in effects):
             kinds.append(kind)
-    *others, last = kinds or effects or ["choice"]
-    listed = f"{', '.join(others)} and {last}" if others else last
+    listed = natural_list(kinds or effects or ["choice"])
     return f"random {listed}" if any(isinstance(step, Choice) for step in steps) else listed
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import io
 from collections.abc import Sequence
 
 from rich.console import Group
@@ -14,7 +12,7 @@ from pipelines.report.analysis.claims import Finding
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.render import formats, latex
 from pipelines.report.render.markdown_text import escape
-from pipelines.support.spreadsheets import as_text
+from pipelines.support.spreadsheets import to_csv
 
 _STYLES = {claims.CONFIRMED: "green", claims.CONTRADICTED: "red"}
 _DAGGER = r"\dag{}"
@@ -88,9 +86,4 @@ def as_latex(found: Sequence[Finding]) -> str:
 def as_csv(found: Sequence[Finding]) -> str:
     """Return one or more findings as CSV text with a header, at full precision."""
     records = [claims.record(finding) for finding in found]
-    text = io.StringIO()
-    writer = csv.DictWriter(text, list(records[0]), lineterminator="\n")
-    writer.writeheader()
-    for row in records:
-        writer.writerow({key: as_text(value) for key, value in row.items()})
-    return text.getvalue()
+    return to_csv([records[0].keys(), *(record.values() for record in records)])

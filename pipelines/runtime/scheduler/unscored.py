@@ -18,7 +18,7 @@ from pipelines.params import GIVEN, RENDERED, Pairs, Parallax, Params, Unpaired
 from pipelines.params.cells import Cell
 from pipelines.params.references import has_lr_clips, why_not_given
 from pipelines.runtime.scheduler.traits import Traits
-from pipelines.support.console.notes import briefly
+from pipelines.support.console.notes import briefly, counted
 from pipelines.support.errors import VSRError
 
 _ROUNDING = 0.01
@@ -63,7 +63,7 @@ def lines(unscored: Mapping[Cell, str]) -> list[str]:
     methods: dict[tuple[str, str, str], list[str]] = {}
     for (method, corpus, degradation), reason in unscored.items():
         methods.setdefault((corpus, degradation, reason), []).append(method)
-    found = [f"{_count(len(unscored))} will have no score:"]
+    found = [f"{counted(len(unscored), 'cell')} will have no score:"]
     for (corpus, degradation, reason), names in methods.items():
         found.append(f"  {', '.join(names)} on {corpus} · {degradation}: {reason}.")
     return found
@@ -79,13 +79,9 @@ def summary(loaded: Params, finished: Iterable[results.Cell]) -> str | None:
     if not methods:
         return None
     return (
-        f"no score in {len(methods)} of {_count(len(shown))}, where "
+        f"no score in {len(methods)} of {counted(len(shown), 'cell')}, where "
         f"{briefly(sorted(set(methods)))} cannot be tested: the report says why."
     )
-
-
-def _count(cells: int) -> str:
-    return f"{cells} cell{'' if cells == 1 else 's'}"
 
 
 def _why_no_clips(loaded: Params, corpus: str, degradation: str) -> str | None:

@@ -6,6 +6,8 @@ import logging
 from collections.abc import Iterable, Sequence
 from typing import Literal, Self
 
+from humanize import natural_list
+
 log = logging.getLogger(__name__)
 
 Level = Literal["info", "warning"]
@@ -42,8 +44,7 @@ def listed(faults: dict[str, str]) -> str:
 
 def briefly(names: Sequence[str]) -> str:
     """Join names as "a, b and c". More than four are shortened to "a, b, c and N more"."""
-    *first, last = names if len(names) <= 4 else (*names[:3], f"{len(names) - 3} more")
-    return f"{', '.join(first)} and {last}" if first else last
+    return natural_list([*names] if len(names) <= 4 else [*names[:3], f"{len(names) - 3} more"])
 
 
 def counted(number: int, noun: str) -> str:

@@ -7,7 +7,6 @@ import logging
 import os
 import re
 import shutil
-from html.parser import HTMLParser
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlencode, urljoin, urlsplit
@@ -105,13 +104,12 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
         if "text/html" in response.headers.get("Content-Type", "") or (
             not start and re.match(rb"\s*<(!doctype html|html)", first, re.IGNORECASE)
         ):
-            page = _Page(b"".join([first, *itertools.islice(chunks, _PAGE // _CHUNK)]))
-            if confirm and (confirmed := page.confirmation(response.url)):
+            page = b"".join([first, *itertools.islice(chunks, _PAGE // _CHUNK)])
+            title, confirmed = _read_page(page, response.url)
+            if confirm and confirmed:
                 return _attempt(session, confirmed, file, confirm=False)
-            raise Unreachable(
-                f"the answer is a web page{page.title and f' with the title {page.title!r}'}, not "
-                "a file"
-            )
+            titled = f" with the title {title!r}" if title else ""
+            raise Unreachable(f"the answer is a web page{titled}, not a file")
         length = response.headers.get("Content-Length", "")
         total = start + int(length) if length.isdecimal() else None
         check_room(file.parent, (total or 0) - downloaded, url)
@@ -135,41 +133,23 @@ def _reason(error: requests.RequestException) -> str:
     return str(cause) or type(cause).__name__
 
 
-class _Page(HTMLParser):
-    """Extracts a web page's title, and Google Drive's form for confirming an unscanned download."""
+def _read_page(content: bytes, url: str) -> tuple[str, str | None]:
+    """The title of the web page at `url`, and the URL that submits Google Drive's confirmation.
 
-    def __init__(self, content: bytes) -> None:
-        super().__init__()
-        self.title = ""
-        self._tag, self._action, self._in_form = "", "", False
-        self._fields: dict[str, str] = {}
-        self.feed(content.decode(errors="replace"))
+    That URL is None if there is no such form, or if it leads to neither the page's host nor Google.
+    """
+    from bs4 import BeautifulSoup
 
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        values = {key: value or "" for key, value in attrs}
-        self._tag = tag
-        if tag == "form":
-            self._in_form = values.get("id") == "download-form"
-            self._action = values.get("action", "") if self._in_form else self._action
-        elif tag == "input" and self._in_form and values.get("type") == "hidden":
-            self._fields[values.get("name", "")] = values.get("value", "")
-
-    def handle_data(self, data: str) -> None:
-        if self._tag == "title" and not self.title:
-            self.title = " ".join(data.split())[:80]
-
-    def confirmation(self, url: str) -> str | None:
-        """The URL that submits the confirmation form of the page at `url`.
-
-        Returns None if there is no form, or if it leads to neither the page's host nor Google.
-        """
-        action = urljoin(url, self._action)
-        target = urlsplit(action)
-        trusted = target[:2] == urlsplit(url)[:2] or (
-            target.scheme == "https" and target.netloc.endswith(".google.com")
-        )
-        return (
-            f"{action}{'&' if target.query else '?'}{urlencode(self._fields)}"
-            if self._action and trusted
-            else None
-        )
+    page = BeautifulSoup(content, "html.parser")
+    title = " ".join(page.title.text.split())[:80] if page.title else ""
+    form = page.select_one("form#download-form[action]")
+    if form is None:
+        return title, None
+    action = urljoin(url, str(form["action"]))
+    target = urlsplit(action)
+    is_google = target.scheme == "https" and target.netloc.endswith(".google.com")
+    if target[:2] != urlsplit(url)[:2] and not is_google:
+        return title, None
+    hidden = form.select("input[type=hidden][name]")
+    fields = {str(each["name"]): each.get("value", "") for each in hidden}
+    return title, f"{action}{'&' if target.query else '?'}{urlencode(fields)}"

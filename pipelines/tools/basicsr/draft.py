@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import re
-import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -118,11 +117,7 @@ class Draft:
                 f"`{_first_difference(existing, entry)}`: import the file under another name with "
                 "--name, or remove that entry."
             )
-        if keys[0] in self._values[file]:
-            self._texts[file] = yaml_editor.with_entry(self._texts[file], keys, text)
-        else:
-            section = f"{_key(keys[0])}:\n{textwrap.indent(text, '  ')}"
-            self._texts[file] = f"{self._texts[file].rstrip()}\n\n{section}\n"
+        self._texts[file] = yaml_editor.with_entry(self._texts[file], keys, text)
         self._values[file] = yaml_editor.values_of(self._texts[file])
         self.added.setdefault(file, {}).setdefault(keys, []).append(text)
 

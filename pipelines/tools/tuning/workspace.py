@@ -278,13 +278,8 @@ def _recipes(
     methods = params.FILES["methods"]
     degradations = params.FILES["recipes"]
     text = shipped[methods]
-    known = params.load(checkout.SHIPPED / "params.yaml").methods
     for (method, name), profile in profiles.items():
-        if method in known:
-            text = yaml_editor.with_entry(text, (method,), f"{name}: {yaml_editor.flow(profile)}")
-        else:  # a network of the user's own
-            text = f"{text}\n{method}:\n  {name}: {yaml_editor.flow(profile)}\n"
-            known = {**known, method: {}}
+        text = yaml_editor.with_entry(text, (method,), f"{name}: {yaml_editor.flow(profile)}")
     return {
         methods: text,
         degradations: shipped[degradations]

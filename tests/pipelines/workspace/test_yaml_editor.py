@@ -9,6 +9,7 @@ import yaml
 from dvc.utils.serialize import parse_yaml
 
 from pipelines import params
+from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
 
 TEXT = """\
@@ -162,3 +163,8 @@ def test_blocks_get_the_indentation_of_the_shipped_files_and_comments_stay():
     text = "a:\n    # c\n    x: 1   # d\n    y:\n    - 1\n"
     edited = yaml_editor.with_values(text, {"a": {"x": 1, "y": [2]}})
     assert edited == "a:\n    # c\n  x: 1   # d\n  y:\n    - 2\n"
+
+
+def test_an_entry_without_its_anchor_is_refused():
+    with pytest.raises(VSRError, match="cannot be added to 'stages'"):
+        yaml_editor.with_entry("stages:\n  a: 1\n", ["stages"], "mine: *elsewhere")

@@ -21,7 +21,7 @@ def header(line: str, *columns: Collection[str]) -> tuple[str, list[str]] | None
 
     Each column is given by the headings that it may have. Returns None for any other line. The
     separator is the one that gives these headings. pandas guesses it from the first line, and so
-    fails on a table with a title or with Excel's `sep=;` above its header.
+    fails on a table with metadata or with Excel's `sep=;` above its header.
     """
     # The slice keeps a long line of another format within the limit of `csv`.
     text = visible(line[: csv.field_size_limit()]).casefold()

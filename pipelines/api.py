@@ -256,7 +256,8 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Methods have no rows for the pairs that they do not apply to. If results are outdated, a warning
     says so, and the column `outdated` has their reasons. A metric is NaN where a method has no value
     on frames on which another has one. If another tool has restored only a part of the ground truth,
-    the column `partial` says so.
+    the column `partial` says so. If a network may have been trained on its test clips, the column
+    `leaked` says so.
 
     Args:
         workspace: the workspace's folder; by default the one around the working directory.
@@ -265,7 +266,7 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Raises:
         VSRError: the workspace has no results, or one is damaged.
     """
-    from pipelines.evaluation.results import on_same_frames
+    from pipelines.evaluation.results import LEAKED, on_same_frames
     from pipelines.runtime.reuse import freshness
 
     folder = (params.workspace() if workspace is None else Path(workspace)) / "results"
@@ -277,11 +278,14 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     if stale:  # it warns only of those that a run would renew, and not of a former name's
         freshness.without_outdated(cells, params.load(folder.parent / "params.yaml"))
     any_partial = any(cell.partial for cell in cells)
+    any_leaked = any(LEAKED in cell.caveats for cell in cells)
     rows = []
     for cell in cells:
         mark: dict[str, object] = {"outdated": cell.outdated} if stale else {}
         if any_partial:
             mark["partial"] = cell.partial
+        if any_leaked:
+            mark["leaked"] = LEAKED in cell.caveats
         cost = cell.cost.model_dump(include={"parameters", "gmacs"}) if cell.cost else {}
         cost |= cell.timing.model_dump(include={"seconds_per_frame"}) if cell.timing else {}
         for protocol, scores in cell.protocols.items():

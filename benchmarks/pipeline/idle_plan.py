@@ -70,10 +70,12 @@ def run(programs: Path, root: Path, *command: str) -> tuple[str, float]:
 
 def create(programs: Path, folder: Path) -> Path:
     """Make a workspace with one finished experiment."""
-    for clip in "ab":
+    for number, clip in enumerate("ab"):
         (folder / "clips" / clip).mkdir(parents=True)
-        for index, frame in enumerate(restoring.texture(3, 64, 64)):
-            (folder / "clips" / clip / f"{index}.png").write_bytes(encode_png(frame))
+        for index, frame in enumerate(restoring.texture(3, 128, 64)):
+            (folder / "clips" / clip / f"{index}.png").write_bytes(
+                encode_png(frame[64 * number :][:64])
+            )
     run(programs, folder, "vsr", "init", "workspace")
     root = folder / "workspace"
     (root / "params.yaml").write_text(_PARAMS)

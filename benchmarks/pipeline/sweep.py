@@ -55,10 +55,11 @@ def main(steps: int = STEPS) -> dict[str, float]:
 
 def _create(folder: Path, steps: int) -> Path:
     """Make a workspace with four clips, and compute all that its training needs."""
-    frames = [encode_png(frame) for frame in restoring.texture(10, 192, 192)]
-    for clip in "abcd":
+    frames = restoring.texture(10, 4 * 192, 192)
+    for number, clip in enumerate("abcd"):
         (folder / "frames" / clip).mkdir(parents=True)
-        for index, data in enumerate(frames):
+        for index, frame in enumerate(frames):
+            data = encode_png(frame[192 * number :][:192])
             (folder / "frames" / clip / f"{index:04d}.png").write_bytes(data)
     root = folder / "workspace"
     creation.create(root, _PARAMS)

@@ -108,7 +108,7 @@ def repro(
     It works like `dvc repro`, but can run stages in parallel on one Ray cluster.
     """
     from pipelines import params
-    from pipelines.evaluation import protocols, results
+    from pipelines.evaluation import leaks, protocols, results
     from pipelines.runtime import ledger
     from pipelines.runtime.dvc import releases
     from pipelines.runtime.scheduler.repro import REPORT
@@ -143,7 +143,10 @@ def repro(
     if not dry and not ledger.is_trial() and (not targets or {*targets} & {*loaded.tested, REPORT}):
         print()
         whole = not targets and not skip_missing  # then DVC has just compared every stage
-        cells = results.current(results.load(root / "results")) if whole else _current(loaded, root)
+        if whole:
+            cells = results.current(leaks.marked(results.load(root / "results"), loaded))
+        else:
+            cells = _current(loaded, root)
         _show_answers(loaded, cells, root)
         print("Tables:  vsr report, which also gives intervals and costs")
         print("MLflow:  vsr ui")

@@ -1,9 +1,9 @@
-"""Finds test clips that repeat training clips, also after re-encoding, resizing or trimming.
+"""Finds training clips that repeat test clips, also after re-encoding, resizing, trimming or
+mirroring.
 
 A frame is described by the low frequencies of its luma. Similar descriptors meet in hash tables of
 random hyperplanes (Charikar, "Similarity Estimation Techniques from Rounding Algorithms", STOC
-2002), so each frame is compared with a bounded number of others. Cropped or mirrored copies are not
-found.
+2002), so each frame is compared with a bounded number of others. Cropped copies are not found.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import cv2
 import numpy as np
 
 from pipelines.clips.cuts import thinned
-from pipelines.clips.store import Clip, Store
+from pipelines.clips.store import Store
 
 MIN_SIMILARITY = 0.95
 """The least cosine between the descriptors of a frame and of its copy."""
@@ -30,6 +30,8 @@ _FREQUENCIES = np.arange(1, 13)
 _WHITENING = np.hypot(*np.meshgrid(_FREQUENCIES, _FREQUENCIES)).astype(np.float32)
 DESCRIPTOR = _WHITENING.size
 """The length of a descriptor."""
+_MIRRORED = np.tile(np.float32(-1) ** _FREQUENCIES, len(_FREQUENCIES)).astype(np.float32)
+"""The factors that give the descriptor of a frame with left and right swapped."""
 _MIN_NORM = 100.0
 """Frames whose coefficients are about one level or less are blank, and match nothing."""
 _TABLES = 24
@@ -39,29 +41,34 @@ _MAX_BUCKET = 8
 
 
 def repeats(
-    training: Store, trained_on: Iterable[Clip], test: Store, tested: Sequence[Clip]
+    training: Store, trained_on: Iterable[str], test: Store, tested: Sequence[str]
 ) -> dict[str, str]:
-    """Find the test clips that repeat a training clip, in whole or for at least `MIN_SHARE`.
+    """Find the training clips that repeat a test clip, in whole or for at least `MIN_SHARE`.
 
     Args:
-        training, trained_on: the HR store of the training clips, and those clips.
-        test, tested: the HR store of the test clips, and those clips.
+        training, trained_on: the store of the training clips, and their names.
+        test, tested: the store of the test clips, and their names.
 
     Returns:
-        For the name of each such test clip, the name of the first training clip that it repeats.
+        For the name of each such training clip, the name of the first test clip that it repeats.
     """
     if not tested:
         return {}
-    index = _Index([_descriptors(test.frames(clip.name)) for clip in tested])
-    stride = min(STRIDE, *(clip.frames for clip in tested))
-    found: dict[str, str] = {}
-    for clip in trained_on:
-        times = range(min(stride, clip.frames) // 2, clip.frames, stride)
-        descriptors = _descriptors(training.frame(clip.name, t) for t in times)
-        for number, count in Counter(index.matches(descriptors)).items():
-            if count * stride >= MIN_SHARE * min(clip.frames, tested[number].frames):
-                found.setdefault(tested[number].name, clip.name)
-    return dict(sorted(found.items()))
+    index = _Index([_descriptors(test.frames(name)) for name in tested])
+    lengths = [test.clip(name).frames for name in tested]
+    stride = min(STRIDE, *lengths)
+    found = {}
+    for name in trained_on:
+        frames = training.clip(name).frames
+        times = range(min(stride, frames) // 2, frames, stride)
+        descriptors = _descriptors(training.frame(name, t) for t in times)
+        counts = Counter(index.matches(descriptors))
+        counts |= Counter(index.matches(descriptors * _MIRRORED))  # keeps the higher counts
+        for number, count in sorted(counts.items()):
+            if count * stride >= MIN_SHARE * min(frames, lengths[number]):
+                found[name] = tested[number]
+                break
+    return found
 
 
 def _descriptors(frames: Iterable[np.ndarray]) -> np.ndarray:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import math
 import platform
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, TypeVar
@@ -72,12 +72,13 @@ class Store:
 
     Args:
         path: the store's folder.
+        without: the names of clips to treat as if the store lacked them.
 
     Raises:
         VSRError: the folder is not a store, is damaged, or is of a newer format.
     """
 
-    def __init__(self, path: Path | str) -> None:
+    def __init__(self, path: Path | str, without: Collection[str] = ()) -> None:
         self.path = Path(path)
         manifest = files.local(self.path / MANIFEST)
         if not manifest.is_file():
@@ -88,6 +89,8 @@ class Store:
         table = _open(self.path / MANIFEST, _read_manifest, manifest)
         metadata = table.schema.metadata or {}
         check_version("clip store", self.path, json.loads(metadata.get(b"version", b"1")), VERSION)
+        if without:
+            table = table.filter([name not in without for name in table["clip"].to_pylist()])
         self._rows = _Rows(table)
         self.clips: Mapping[str, Clip] = self._rows
         self.about: dict[str, Any] = json.loads(metadata.get(ABOUT, b"{}"))

@@ -11,6 +11,6 @@ Read `protocols.py` first: a protocol says which channel, pixels and frames coun
 - For `vsr score`: `pairing.py` matches any two folders or videos, and `file_scores.py` scores them.
 - For the report's images: `pictures.py`, `profiles.py` and `redegrade.py`.
 - Against misleading scores: `shifts.py` finds frames that are not aligned, `misalignment.py`
-  reports them, and `given_pairs.py` checks supplied pairs. `clips/repeats.py` finds test clips that repeat
-  training clips, and `leaks.py` reports them. `flat_frames.py` reports frames without detail.
+  reports them, and `given_pairs.py` checks supplied pairs. `leaks.py` marks networks that may
+  have been trained on their test clips. `flat_frames.py` reports frames without detail.
 """

@@ -65,6 +65,9 @@ LOSSY, MISALIGNED = "saved with a lossy codec", "not aligned with the ground tru
 FAILED_TRAINING = "the result of a failed training"
 """Shown beside the name of a method whose record has `failures`. Its notes say which."""
 
+LEAKED = "possibly trained on its test clips, and so not ranked"
+"""The caveat that `leaks.marked` adds to a loaded result."""
+
 WHOLE_CLIP = -1
 """The frame number of a value that belongs to a whole clip."""
 
@@ -348,6 +351,11 @@ class Cell(Result):
     outdated: str | None = None
     """Why today's workspace would not give this result; set by `freshness.load_results`."""
 
+    @property
+    def competes(self) -> bool:
+        """Whether it may be ranked and judged: it is not `partial`, `MISALIGNED` or `LEAKED`."""
+        return not self.partial and {MISALIGNED, LEAKED}.isdisjoint(self.caveats)
+
     def frames(self) -> pd.DataFrame:
         """Read the per-frame and per-clip values (columns of `FRAMES`); empty if there are none."""
         import pandas as pd
@@ -461,11 +469,11 @@ def on_same_frames(cells: Sequence[Cell]) -> list[Cell]:
     value of a clip, only if it has a value on every frame on which another method has one.
     Otherwise `skipped` gives the reason. Frames that no method has a value on harm none.
 
-    Outdated and `partial` results are never ranked, and are returned as they are.
+    Results that are outdated or do not compete are returned as they are.
     """
     indices_by_pair = defaultdict(list)
     for index, cell in enumerate(cells):
-        if cell.applicable and not cell.outdated and not cell.partial:
+        if cell.applicable and not cell.outdated and cell.competes:
             indices_by_pair[cell.corpus, cell.degradation].append(index)
     comparable = list(cells)
     for indices in indices_by_pair.values():

@@ -28,6 +28,7 @@ _STEPS = "training.iterations"
 _SEED = "training.seed"
 _DATA = (
     "corpus",
+    "overlaps",
     "degradation",
     *(
         f"training.{key}"
@@ -86,7 +87,7 @@ def settings(params: Params, name: str) -> Settings:
     training = experiment.training(profile)
     if training is None:
         return inherited | _flat(own)
-    own |= experiment.model_dump(include={"corpus", "degradation"})
+    own |= experiment.model_dump(include={"corpus", "degradation", "overlaps"})
     return _flat({**own, "training": training.model_dump(mode="json"), "start": inherited})
 
 

@@ -497,6 +497,10 @@ class Experiment(MethodProfile):
     strict: bool | None = optional()
     """With `false`, a module that differs from that of `start` gets the tensors that fit in name and
     shape, and the others are listed. By default such a module is an error."""
+    overlaps: list[Name] | None = optional()
+    """Corpora whose test and validation clips it may be trained on, if a paper's protocol needs that.
+    Its scores on them get no rank and no verdict, nor do those of networks that start from it. By
+    default, each training clip that repeats a test or validation clip is left out."""
 
     @property
     def prior_names(self) -> list[str]:

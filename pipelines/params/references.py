@@ -264,7 +264,8 @@ def _check_experiments(params: Params, errors: list[str]) -> None:
 def _check_experiment(params: Params, key: str) -> None:
     """Check that one experiment's corpus, degradation and prior fit each other and its profile."""
     user, experiment = f"experiments.{key}", params.experiments[key]
-    _check_known("corpus", experiment.corpus, params.corpora, user)
+    for corpus in experiment.corpus, *(experiment.overlaps or ()):
+        _check_known("corpus", corpus, params.corpora, user)
     if isinstance(params.corpora[experiment.corpus], Unpaired):
         raise VSRError(
             f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on "

@@ -4,7 +4,7 @@ Read `loop.py` first. Its `fit` trains a `Task` (`task_protocol.py`), which supp
 samples and losses.
 
 - The tasks are `restoration.py` for networks that restore clips, and `meta.py` for meta-learning.
-  `experiment.py` and `tasks.py` build them from the params.
+  `experiment.py` and `tasks.py` build them from the params, without the clips that `left_out.py` finds.
 - A network in training is a `Learner` (`learners.py`). `recompute.py` saves memory in its
   backward pass. `ranks.py` keeps the copies of a user's network equal on several workers; PyTorch's
   `DistributedDataParallel` does that for ours.

@@ -50,6 +50,14 @@ def split_priors(prior: PriorRecord | None) -> list[PriorRecord]:
     return prior.get("parts", [prior]) if prior else []
 
 
+class Repeat(TypedDict):
+    """A training `clip` that `repeats` a test or validation clip `of` a corpus."""
+
+    clip: str
+    repeats: str
+    of: str
+
+
 class Record(TypedDict, total=False):
     """The model card of a network, as stored in `model.json`.
 
@@ -65,6 +73,8 @@ class Record(TypedDict, total=False):
     corpus: str | None
     degradation: str | None
     trained_on: str | None
+    left_out: list[Repeat]
+    """The clips of `corpus` that it was not trained on, because they repeat held-out clips."""
     precision: str
     device: str | None
     """The device that the network was trained on. `precision` also refers to the training."""

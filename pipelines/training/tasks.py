@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 import torch
@@ -40,6 +40,7 @@ def restoration_task(
     priors: Mapping[str, Path] | None = None,
     cuts: Cuts | None = None,
     strict: bool = True,
+    left_out: Collection[str] = (),
 ) -> Restoration:
     """Build an experiment's training task: its initialised network, its data and its losses.
 
@@ -50,6 +51,7 @@ def restoration_task(
         priors: stores of priors of the LR frames, by the names in `network.priors`.
         cuts: the scene cuts that no sample may span.
         strict: as `begin_with`.
+        left_out: the names of clips not to train on.
 
     Raises:
         VSRError: as `Restoration`, `source` and `initial_network`, or `priors` are not those that
@@ -66,15 +68,17 @@ def restoration_task(
     for name, store in stores.items():
         for clip in store.names()[:1]:  # one model made all its clips
             kinds.check_fits(created, name, kinds.of_store(name, store, clip), str(store.path))
-    if start is not None and lr is not None and LATENTS in saved_network.read(start):
+    hr_clips = Store(hr, left_out)
+    lr_clips = Store(lr, left_out) if lr else None
+    if start is not None and lr_clips is not None and LATENTS in saved_network.read(start):
         latents = Store(start / LATENTS)
         task = Restoration(
             created,
             training,
-            WithLatents(training, Store(hr), Store(lr), stores, latents, created, cuts),
+            WithLatents(training, hr_clips, lr_clips, stores, latents, created, cuts),
         )
     else:
-        clips = source(training, Store(hr), Store(lr) if lr else None, stores, cuts)
+        clips = source(training, hr_clips, lr_clips, stores, cuts)
         task = (MetaTransfer if training.meta else Restoration)(created, training, clips)
     task.notes += notes
     return task

@@ -9,9 +9,9 @@ import yaml
 
 from pipelines import params
 from tests.support.edited_workspace import State, put
-from tests.support.front_door import film
 from tests.support.project import Project
 from tests.support.project import workspace as new_workspace
+from tests.support.shots import film, shot
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -77,8 +77,8 @@ def everything(profiles):
 @pytest.fixture(scope="module")
 def workspace(tmp_path_factory):
     folder = tmp_path_factory.mktemp("training")
-    for name in "abc":
-        film(folder / "clips" / f"{name}.mp4", count=6, size="96x64")
+    for number, name in enumerate("abc"):
+        film(folder / "clips" / f"{name}.mp4", shot(number, 6, (64, 96)))
     Project(folder).run("vsr", "init", "first")
     root = folder / "first"
     for name, code in re.findall(r"(?ms)^```python\n# (networks/\w+\.py)\n(.*?)^```", PAGE):

@@ -37,7 +37,7 @@ def test_profiles_give_scores_and_the_frames_of_the_plain_modules(names, tmp_pat
     pytest.importorskip("spandrel")
     methods = {f"their_{name.lower().replace('.', '_')}": name for name in names}
     experiment = {"profile": "small", "corpus": "own", "degradation": "bi_x4"}
-    experiment |= {"prior": "none", "start": "scratch"}
+    experiment |= {"prior": "none", "start": "scratch", "overlaps": ["own"]}
     experiments = {method: {"method": method, **experiment} for method in methods}
     creation.create(tmp_path, PARAMS + yaml.safe_dump({"experiments": experiments}))
     recipes = tmp_path / params.FILES["methods"]
@@ -52,7 +52,7 @@ def test_profiles_give_scores_and_the_frames_of_the_plain_modules(names, tmp_pat
 
     cells = results.load(tmp_path / "results")
     assert {cell.method for cell in cells if len(cell.frames())} == methods.keys()
-    assert "repeat training clips" in (tmp_path / "report/index.html").read_text()
+    assert "may have been trained on these clips" in (tmp_path / "report/index.html").read_text()
     frame = Store(tmp_path / "data/lr/own/bi_x4").frame("copy", 0)
     for method, name in methods.items():
         if name != "AuraSR":  # it draws noise; tests/pipelines/training/test_foreign.py seeds that

@@ -16,6 +16,7 @@ import pytest
 
 from pipelines.runtime import job, shortcuts, submission
 from pipelines.workspace import yaml_editor
+from tests.support import shots
 from tests.support.front_door import error, film, tree
 from tests.support.project import ROOT, Project, install, wheel
 
@@ -103,8 +104,8 @@ def workspace(installed, empty, tmp_path_factory):
             "raise SystemExit('the folder of the user was imported')"
         )
     (root / ".gitignore").write_text("mine")
-    for name in ("a", "b"):
-        film(root / "clips" / f"{name}.mp4", count=4, size="96x64")
+    for number, name in enumerate("ab"):
+        shots.film(root / "clips" / f"{name}.mp4", shots.shot(number, 4, (64, 96)))
     assert "with the study starter" in at(root.parent, installed).run("vsr", "init", root.name)
     (root / "params.yaml").write_text(PARAMS)
     (root / "networks/mine.py").write_text(NETWORK)

@@ -11,7 +11,7 @@ from types import MappingProxyType
 from rich.console import Group
 from rich.text import Text
 
-from pipelines.evaluation.results import Cell, Scores
+from pipelines.evaluation.results import LEAKED, MISALIGNED, Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis import facts, gains, tables, titles
 from pipelines.report.analysis.overview import by_clip, difference
@@ -312,8 +312,8 @@ def _one_per_method(
 ) -> list[tuple[Cell, Scores, Spread | None]]:
     """The results that compete in a metric, with those that differ only in their seed merged.
 
-    A merged result has the means over its seeds, and their spread. A method is left out if it was
-    scored on a part of the frames, or if any of its seeds lacks the metric.
+    A merged result has the means over its seeds, and their spread. A method is left out if its
+    result does not compete, or if any of its seeds lacks the metric.
     """
     first_of_group: dict[str, str] = {}
     for first, names in replicates.items():
@@ -325,7 +325,7 @@ def _one_per_method(
     for group in groups.values():
         cell, first_scores = group[0]
         seeds = [scores for _, scores in group]
-        if cell.partial or not all(metric in scores.metrics for scores in seeds):
+        if not cell.competes or not all(metric in scores.metrics for scores in seeds):
             continue
         if len(seeds) == 1:
             merged.append((cell, first_scores, None))
@@ -485,7 +485,7 @@ def with_unit(metric: Heading, text: str) -> str:
 
 
 def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
-    """A sentence for each result that is not ranked, because some of its frames have no score."""
+    """A sentence for each result that is not ranked, with the reason."""
     sentences = []
     for cell in cells:
         if not cell.applicable or cell.method not in params.tested:
@@ -494,6 +494,12 @@ def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
         if cell.partial:
             sentences.append(
                 f"{cell.method} is not ranked {where}: it was scored on a part of the frames."
+            )
+        if MISALIGNED in cell.caveats:
+            sentences.append(f"{cell.method} is not ranked {where}: it is {MISALIGNED}.")
+        if LEAKED in cell.caveats:
+            sentences.append(
+                f"{cell.method} is not ranked {where}: it may have been trained on these clips."
             )
         for metric in cell.gaps(str(cell.lead_protocol)):
             if metric in cell.lead.skipped:

@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import product
 from statistics import fmean
 
-from pipelines.evaluation.results import FAILED_TRAINING, Cell
+from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, Cell
 from pipelines.params import Claim, Params, controls
 from pipelines.report.analysis import facts, overview, statistics, tables
 from pipelines.report.analysis.statistics import Difference
@@ -50,8 +50,6 @@ class Finding:
         means: the metric with and without the part, averaged over seeds and clips.
         effect: the first of these minus the second, with its interval.
         why: the reason why `means` and `effect` are None, if they are.
-        drifts: whether a network that diverges on long clips was tested in longer passes than the
-            clips of its training.
         gmacs: GMAC per frame of the first corpus with and without the part; None if not counted.
         scores: the values with and without the part, for each seed; None without a result.
         survives: whether the verdict survives Holm's correction among all findings of params.yaml.
@@ -68,7 +66,6 @@ class Finding:
     means: tuple[float, float] | None
     effect: Difference | None
     why: str | None
-    drifts: bool
     gmacs: tuple[float, float] | None = None
     scores: tuple[Sequence[ByClip], Sequence[ByClip]] | None = field(default=None, repr=False)
     survives: bool = False
@@ -149,11 +146,6 @@ class Finding:
         if self.effect and self.effect.videos < statistics.FEWEST:
             fewest = counted(statistics.FEWEST, self.effect.sample)
             sentences.append(f"Significance takes at least {fewest}")
-        if self.drifts:
-            sentences.append(
-                "Some of its networks diverge on long clips, which can hide or fake an effect: "
-                "shorten the `window` of the test's `passes` to the training's `clip_length`"
-            )
         sentences += [f"{method} is {FAILED_TRAINING}" for method in self.failed]
         if self.claim.note:
             sentences.append(self.claim.note.rstrip("."))
@@ -250,7 +242,6 @@ def _finding(params: Params, key: str, corpora: Sequence[str], index: Index) -> 
         means=means,
         effect=effect,
         why=why,
-        drifts=_any_drifts(params, filter(None, cells)),
         failed=tuple(sorted(failed)),
     )
 
@@ -286,18 +277,18 @@ def _gmacs(claim: Claim, corpora: Sequence[str], index: Index) -> tuple[float, f
     return None
 
 
-def _any_drifts(params: Params, cells: Iterable[Cell]) -> bool:
-    """Whether any of these networks may have diverged during its test.
+def _longest_stable_pass(params: Params, cell: Cell) -> int | None:
+    """The `clip_length` of a network that may have diverged during its test; else None.
 
-    That is so if its result notes that it diverges on long clips, and the test's passes are longer
-    than its training clips.
+    That is so if its result notes that it diverges on long clips, and it has restored more frames
+    at once than its training clips had.
     """
-    for cell in cells:
-        if any("diverges on long clips" in note for note in cell.notes):
-            trained = controls.settings(params, cell.method).get("training.clip_length", 0)
-            if params.tests.corpora[cell.corpus].passes.window > trained:
-                return True
-    return False
+    if not any("diverges on long clips" in note for note in cell.notes):
+        return None
+    trained = controls.settings(params, cell.method).get("training.clip_length")
+    window = params.tests.corpora[cell.corpus].passes.window
+    longest_clip = max(clip.frames for clip in cell.lead.clips.values())
+    return trained if trained and min(window, longest_clip) > trained else None
 
 
 def _by_clip(
@@ -320,6 +311,13 @@ def _by_clip(
         missing = tables.why_missing(cell, protocol)
         if cell is None or missing:
             raise _Incomplete(f"{where} is {missing}")
+        if LEAKED in cell.caveats:
+            raise _Incomplete(f"{experiment} may have been trained on the test clips of {corpus}")
+        if frames := _longest_stable_pass(params, cell):
+            raise _Incomplete(
+                f"{experiment} diverges on long clips, which can hide or fake an effect: lower "
+                f"tests.corpora.{corpus}.passes.window to {frames}"
+            )
         scores = cell.protocols[protocol]
         found = overview.by_clip(scores, claim.metric)
         reason = scores.skipped.get(claim.metric)

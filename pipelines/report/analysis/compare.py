@@ -31,7 +31,7 @@ class Value:
     """A method's value of one metric, and its difference from the reference method.
 
     `difference` is taken over the common clips; it is None for the reference itself, for
-    set-level metrics, and if either result is `partial`. `why` explains a missing value.
+    set-level metrics, and unless both results compete. `why` explains a missing value.
     """
 
     value: float | None
@@ -189,8 +189,7 @@ def _row(
         return Standing(method, cell, (), missing)
     scores = cell.protocols[pair.protocol]
     reference_scores = None
-    # A difference from a result on a part of the frames would compare unlike frames.
-    if reference and reference is not cell and not (reference.partial or cell.partial):
+    if reference and reference is not cell and reference.competes and cell.competes:
         reference_scores = reference.protocols.get(pair.protocol)
     if reference and reference_scores and not scores.clips.keys() & reference_scores.clips.keys():
         raise VSRError(

@@ -34,7 +34,7 @@ def of_cells(
     """Return the gain and rank of each result, by (method, corpus, degradation).
 
     `cells` come from `results.current`, and are scored by their corpus's first protocol. A result
-    is left out if it lacks the metric or covers only a part of the frames. All are left out if the
+    is left out if it lacks the metric or does not compete. All are left out if the
     metric has no known direction.
     """
     higher_is_better = tables.heading(metric).higher
@@ -90,6 +90,6 @@ def _values(params: Params, pair: Pair, cells: Sequence[Cell], metric: str) -> d
     scored = dict(tables.scored(pair, list(params.tested), cells)).get(pair.protocol, [])
     values = {}
     for cell, scores in scored:
-        if metric in scores.metrics and not cell.partial:
+        if metric in scores.metrics and cell.competes:
             values[cell.method] = scores.metrics[metric]
     return values

@@ -65,14 +65,14 @@ def _overview(
     scores = [method_scores for _, method_scores in results]
     metrics = tables.headings(tables.metrics_in(scores))
     notes: list[str] = []
-    unranked = tables.partial_among(cell for cell, _ in results)
+    unranked = tables.unranked_among(cell for cell, _ in results)
     ranked = tables.rank_scores(scores, metrics, unranked)
-    competing = [(cell, method_scores) for cell, method_scores in results if not cell.partial]
+    competing = [(cell, method_scores) for cell, method_scores in results if cell.competes]
     reference, reference_scores = competing[0] if len(competing) > 1 else (None, None)
     rows = []
     for (cell, method_scores), entries in zip(results, ranked, strict=True):
         explained = tables.explained(entries, method_scores, notes)
-        if reference_scores and cell is not reference and not cell.partial:
+        if reference_scores and cell is not reference and cell.competes:
             explained = tuple(
                 replace(entry, difference=difference(method_scores, reference_scores, entry.metric))
                 for entry in explained

@@ -16,13 +16,13 @@ from pipelines.support.errors import VSRError
 def by_pair(params: Params, suite: str, cells: Sequence[Cell]) -> dict[str, list[Cell]]:
     """Group a suite's results by `corpus/degradation`, each group in the order of its methods.
 
-    Results that are not applicable, or that cover only a part of the frames, are left out.
+    Results that are not applicable, or that do not compete, are left out.
 
     Raises:
         VSRError: there is no such suite, or none of its results is left.
     """
     definition = entry("suite", params.suites, suite)
-    index = tables.find(cell for cell in cells if cell.applicable and not cell.partial)
+    index = tables.find(cell for cell in cells if cell.applicable and cell.competes)
     found: dict[str, list[Cell]] = {}
     for corpus, degradation in product(definition.corpora, definition.degradations):
         for method in definition.methods:

@@ -9,7 +9,7 @@ from typing import Any
 from pipelines import weights
 from pipelines.clips.corpora import vimeo90k
 from pipelines.evaluation import protocols
-from pipelines.evaluation.results import Cell
+from pipelines.evaluation.results import LEAKED, Cell
 from pipelines.params.methods import published_profile
 from pipelines.report.analysis.titles import NETWORKS
 from pipelines.report.papers.citations import CONVENTIONS, TEST_SETS, Convention, test_set
@@ -57,6 +57,8 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
         return False, f"not evaluated: {cell.reason}"
     protocol = protocol or cell.lead_protocol or ""
     reasons = [*_of_the_network(cell, methods), *other_setting(cell, protocol)]
+    if LEAKED in cell.caveats:
+        reasons.append("it may have been trained on the test clips")
     if reasons:
         return False, "; ".join(reasons)
     trained = _trained_on(cell)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pipelines.evaluation.results import FAILED_TRAINING, LOSSY, MISALIGNED
+from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, LOSSY, MISALIGNED
 from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
 from pipelines.report.analysis.titles import with_key
 from pipelines.report.render import latex_text
@@ -13,6 +13,7 @@ _MARKS = {
     LOSSY: r"$^\ddagger$",
     MISALIGNED: r"$^\ast$",
     FAILED_TRAINING: r"$^\S$",
+    LEAKED: r"$^\P$",
 }
 
 

@@ -48,7 +48,6 @@ def _table(header: Sequence[str], rows: Iterable[Sequence[str]], numbers: int = 
 def _opening(content: Content) -> list[str]:
     """The title, the question, and the caveats of the answer."""
     sentences = (
-        content["caveat"],
         content["verdict_count"] if content["verdicts"] else "",
         *content["unranked"],
         *content["disagreements"],

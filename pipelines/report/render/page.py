@@ -63,12 +63,12 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
     them, everything in `results/` is read and counts as current.
 
     Returns:
-        All results, including outdated ones, with a note on any test clips that were trained on.
+        All results, including outdated ones, as `leaks.marked` returns them.
 
     Raises:
         VSRError: a result is damaged.
     """
-    cells = leaks.marked(load(root / "results") if cells is None else cells, params, root)
+    cells = leaks.marked(load(root / "results") if cells is None else cells, params)
     by_run = _psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
     with atomic_folder(root / "report") as out:
         write(
@@ -289,7 +289,6 @@ def _content(
         "disagreements": answer.disagreements(params, cells),
         "unranked": answer.unranked(params, cells),
         "sentence": answer.sentence(rankings) if rankings else "",
-        "caveat": " ".join(leaks.sentences(cells)),
         "small_networks": answer.caveat(rankings),
         "verdicts": judged,
         "verdict_count": verdicts.count(judged),

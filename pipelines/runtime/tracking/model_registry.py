@@ -36,6 +36,7 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
     """
     outdated = {cell.method for cell in cells if cell.outdated}
     cells = current(cells)
+    unranked = {cell.method for cell in cells if not cell.competes}
     networks = {cell.method: str(cell.run_key) for cell in cells}
     # The networks of DVC's temporary copy are not at the path that an alias would point to.
     moves_aliases = not experiments.is_copy(workspace())
@@ -60,6 +61,8 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
             _mark_leader(alias, leader, trainings.get(networks[leader]))
         elif outdated.intersection(params.suites[key].methods):
             alias.remove(f"the results of {key} are outdated")
+        elif unranked.intersection(params.suites[key].methods):
+            alias.remove(f"no method of {key} is ranked")
     return model_ids
 
 
@@ -116,7 +119,7 @@ def best(suite: Suite, cells: list[Cell]) -> str | None:
         values = {}
         for cell in cells:
             pair = cell.corpus, cell.degradation
-            is_ranked = cell.applicable and not cell.partial
+            is_ranked = cell.applicable and cell.competes
             if cell.method == method and pair in pairs and is_ranked and cell.lead_protocol:
                 value = cell.protocols[cell.lead_protocol].metrics.get(metric.name)
                 if value is not None:

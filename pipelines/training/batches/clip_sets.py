@@ -8,6 +8,7 @@ from itertools import chain, pairwise
 from typing import TypeVar
 
 from pipelines.clips import fit
+from pipelines.clips.repeats import repeats
 from pipelines.clips.store import Clip, Store
 from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
@@ -25,13 +26,15 @@ class ClipSet:
     """The `clips` that training crops are drawn from, and those `held_out` for validation.
 
     `notes` are for the model card, and name the clips that are not trained on. `shots` are the
-    runs of frames in `clips` that a crop may lie in.
+    runs of frames in `clips` that a crop may lie in. `copies` are the names of the clips that are
+    left out because they repeat one of `held_out`.
     """
 
     clips: list[Clip]
     held_out: list[Clip]
     notes: list[Note]
     shots: list[tuple[Clip, range]] = field(default_factory=list)
+    copies: tuple[str, ...] = ()
 
 
 def clip_set(
@@ -49,7 +52,7 @@ def clip_set(
         side, frames: the size of a crop, in pixels and frames.
         setting: where `side` comes from, for messages; by default `crop`.
         hold_out: if the store has no validation split, hold out a quarter of the clips, evenly
-            spaced, and at most `MOST_HELD_OUT`.
+            spaced, and at most `MOST_HELD_OUT`. Clips that repeat these are left out.
         cuts: where clips are divided into shots.
 
     Raises:
@@ -82,7 +85,19 @@ def clip_set(
     held_out = {clip.name: clip for clip in evenly_spaced(clips, count)}
     notes.append(Note(f"held out for validation: {', '.join(held_out)}"))
     clips = [clip for clip in clips if clip.name not in held_out]
-    return ClipSet(clips, list(held_out.values()), notes, _shots_of(clips, shots))
+    copies = repeats(store, [clip.name for clip in clips], store, list(held_out))
+    if copies:
+        named = listed(
+            {name: f"repeats the held-out clip {twin!r}" for name, twin in copies.items()}
+        )
+        notes.append(Note(f"left out of the training: {named}"))
+        clips = [clip for clip in clips if clip.name not in copies]
+        if not clips:
+            raise VSRError(
+                f"every {split} clip of {store.path} repeats one that is held out for `keep: best` "
+                f"or `patience` ({named}): add other footage."
+            )
+    return ClipSet(clips, list(held_out.values()), notes, _shots_of(clips, shots), tuple(copies))
 
 
 def _shots_of(clips: list[Clip], shots: Mapping[str, list[T]]) -> list[T]:

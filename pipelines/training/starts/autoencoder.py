@@ -7,7 +7,7 @@ of Fourier coefficients preserves fine detail instead.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import cast
@@ -117,14 +117,16 @@ class AutoencodingTask:
 
 
 def autoencoding_task(
-    options: Mapping[str, object], schedule: Schedule, hr: Path
+    options: Mapping[str, object], schedule: Schedule, hr: Path, left_out: Collection[str] = ()
 ) -> AutoencodingTask:
     """Build the autoencoder's training task; the schedule's seed sets the initial weights.
+
+    It is not trained on the clips named in `left_out`.
 
     Raises:
         VSRError: as `AutoencodingTask`, or diffusers is not installed.
     """
     torch.manual_seed(schedule.seed)
     return AutoencodingTask(
-        cast(Autoencoder, networks.create(AUTOENCODER, **options)), schedule, Store(hr)
+        cast(Autoencoder, networks.create(AUTOENCODER, **options)), schedule, Store(hr, left_out)
     )

@@ -7,7 +7,7 @@ flow.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import lru_cache
 from pathlib import Path
 
@@ -140,9 +140,16 @@ def _weights(visible: Tensor) -> Tensor:
 
 
 def flow_task(
-    network: str, options: Mapping[str, object], schedule: Schedule, hr: Path, truth: Path
+    network: str,
+    options: Mapping[str, object],
+    schedule: Schedule,
+    hr: Path,
+    truth: Path,
+    left_out: Collection[str] = (),
 ) -> FlowTask:
     """Build a flow network's training task; the schedule's seed sets the initial weights.
+
+    It is not trained on the clips named in `left_out`.
 
     Raises:
         VSRError: as `FlowTask`, or `network` is not a flow network.
@@ -152,4 +159,4 @@ def flow_task(
     if not isinstance(created, SPyNet):
         raise VSRError(f"{network} is not a flow network: start from spynet.")
     initialise_flow_network(created)
-    return FlowTask(created, schedule, Store(hr), Store(truth))
+    return FlowTask(created, schedule, Store(hr, left_out), Store(truth))

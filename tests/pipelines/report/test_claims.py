@@ -217,14 +217,14 @@ def test_one_seed_decides_nothing(tmp_path, gains, margin):
     assert "at least 2 seeds" in finding.conditions
 
 
-def test_a_verdict_warns_of_networks_that_diverge_within_a_pass(tmp_path):
+def test_a_network_that_diverges_within_a_pass_gives_no_verdict(tmp_path):
     score(tmp_path, GAINS)
-    assert "diverge" not in judged(tmp_path, made := tree()).conditions
-    write(tmp_path, "narrow_2", list(CLIPS), notes=long_clip.describe(5.0))
-    assert "diverge on long clips" in judged(tmp_path, made).conditions
+    write(tmp_path, "narrow_2", list(CLIPS + 1), notes=long_clip.describe(5.0))
+    finding = judged(tmp_path, made := tree())
+    assert finding.verdict == "no result" and "narrow_2 diverges on long" in finding.conditions
     trained = made["methods"]["basicvsr"]["narrow"]["training"]["clip_length"]
     made["tests"]["corpora"]["parallax"]["passes"] = {"window": trained, "overlap": 0}
-    assert "diverge" not in judged(tmp_path, made).conditions
+    assert judged(tmp_path, made).verdict == "confirmed"
 
 
 PUBLISHED = {"with": 30.3, "without": 30.1, "source": fabricated.HOSTILE}

@@ -1,16 +1,13 @@
-"""Scene cuts and repeated clips in a user's corpus, and the files that `vsr init` writes."""
+"""Scene cuts in a user's corpus, and the files that `vsr init` writes."""
 
 import json
 
-import cv2
 import jsonschema
 import numpy as np
 import pytest
 from skimage import data
 
 from pipelines import params
-from pipelines.clips.repeats import repeats
-from pipelines.evaluation.leaks import Leaks
 from pipelines.params import inheritance, yaml_files
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout
@@ -80,39 +77,6 @@ def test_the_defaults_are_a_dependency_of_trainings(root):
     before = fingerprints.of(path, root)
     (root / inheritance.DEFAULTS).write_text("within_shots: false")
     assert fingerprints.of(path, root) != before
-
-
-def test_copies_are_found_but_not_common_bars_titles_or_black_frames(tmp_path):
-    def worse(frame):
-        small = cv2.resize(frame, (120, 80), interpolation=cv2.INTER_AREA)
-        return cv2.imdecode(cv2.imencode(".jpg", small, [cv2.IMWRITE_JPEG_QUALITY, 30])[1], 1)
-
-    def edited(photo):
-        clip = pan(photo, 60)
-        clip[:5], clip[30:] = pan(data.rocket(), 5), 0
-        clip[:, :30] = clip[:, -30:] = 0
-        return clip
-
-    cat = pan(data.chelsea(), 40)
-    clips = {
-        "cat": ("train", cat),
-        "cup": ("train", edited(data.coffee())),
-        "pet": ("test", np.stack([worse(frame) for frame in cat[13:18]])),
-        "astronaut": ("test", edited(data.astronaut())),
-        "black": ("test", 0 * cat),
-    }
-    hr = store(tmp_path / "hr", clips)
-    assert repeats(hr, hr.split("train"), hr, hr.split("test")) == {"pet": "cat"}
-    assert repeats(hr, hr.split("train"), hr, [hr.clip("black")]) == {}
-
-
-def test_a_test_clip_is_found_in_the_corpus_of_the_start(root):
-    store(root / "own", {"cat": ("train", pan(data.chelsea()))})
-    store(
-        root / "other", {"cup": ("train", pan(data.coffee())), "t": ("test", pan(data.chelsea()))}
-    )
-    (note,) = Leaks(params.load(root / "params.yaml"), root).of("second", "other")
-    assert note.level == "warning" and "clip 't' repeats 'cat'" in note
 
 
 def test_metrics_and_protocols_may_be_in_capitals(root):

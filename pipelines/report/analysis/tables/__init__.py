@@ -36,7 +36,7 @@ from pipelines.report.analysis.tables.parts import (
 )
 from pipelines.report.analysis.tables.per_clip import clip_tables
 from pipelines.report.analysis.tables.per_suite import suite
-from pipelines.report.analysis.tables.ranking import partial_among, rank, rank_scores
+from pipelines.report.analysis.tables.ranking import rank, rank_scores, unranked_among
 from pipelines.report.analysis.tables.remarks import (
     PARTIAL,
     beside,
@@ -76,7 +76,7 @@ __all__ = [
     "named",
     "on_pair",
     "pairs_of",
-    "partial_among",
+    "unranked_among",
     "rank",
     "rank_scores",
     "scored",

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pipelines.evaluation.results import Cell, ClipScores, Scores
 from pipelines.report.analysis.tables.lookup import metrics_in, scored
 from pipelines.report.analysis.tables.parts import ClipTable, Heading, Pair, Place, Row, heading
-from pipelines.report.analysis.tables.ranking import partial_among, rank_scores
+from pipelines.report.analysis.tables.ranking import rank_scores, unranked_among
 from pipelines.report.analysis.tables.remarks import explained
 
 
@@ -36,7 +36,7 @@ def _clip_table(
     scores = [method_scores for _, method_scores in results]
     present = metrics_in(scores)
     columns = tuple(heading(name) for name in metrics if name in present)
-    unranked = partial_among(cell for cell, _ in results)
+    unranked = unranked_among(cell for cell, _ in results)
     clips: set[str] = set()
     for method_scores in scores:
         clips.update(method_scores.clips)

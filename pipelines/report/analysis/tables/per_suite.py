@@ -12,7 +12,7 @@ from pipelines.params import Params, Suite
 from pipelines.report.analysis import titles
 from pipelines.report.analysis.tables.lookup import find, metrics_in, pairs_of
 from pipelines.report.analysis.tables.parts import Entry, Heading, Pair, Place, Row, Table, heading
-from pipelines.report.analysis.tables.ranking import partial_among, rank_scores
+from pipelines.report.analysis.tables.ranking import rank_scores, unranked_among
 from pipelines.report.analysis.tables.remarks import (
     PARTIAL,
     beside,
@@ -41,7 +41,7 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
             cell_index.get((method, pair.corpus, pair.degradation)) for method in definition.methods
         ]
         scores = [_scores(cell, pair.protocol) for cell in column]
-        ranked = rank_scores(scores, metrics, partial_among(column))
+        ranked = rank_scores(scores, metrics, unranked_among(column))
         by_method = {
             method: each for method, each in zip(definition.methods, scores, strict=True) if each
         }

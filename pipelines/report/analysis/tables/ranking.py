@@ -37,7 +37,7 @@ def rank_scores(
 
     The result has one tuple for each item of `scores`, with one entry per metric. The tuple is
     empty where the item is None. The items at the indices `unranked` get entries but no marks; see
-    `partial_among`.
+    `unranked_among`.
     """
     entries: list[list[Entry]] = [[] for _ in scores]
     for metric in metrics:
@@ -53,6 +53,6 @@ def _value(scores: ClipScores | None, metric: Heading) -> float | None:
     return scores.metrics.get(metric.name) if scores else None
 
 
-def partial_among(cells: Iterable[Cell | None]) -> set[int]:
-    """The indices of the results that cover only part of the frames, and so cannot be ranked."""
-    return {index for index, cell in enumerate(cells) if cell and cell.partial}
+def unranked_among(cells: Iterable[Cell | None]) -> set[int]:
+    """The indices of the results that cannot be ranked, see `Cell.competes`."""
+    return {index for index, cell in enumerate(cells) if cell and not cell.competes}

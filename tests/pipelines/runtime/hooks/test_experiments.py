@@ -18,6 +18,7 @@ from pipelines import params
 from pipelines.runtime import experiments, tracking
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
+from tests.support import shots
 from tests.support.front_door import film
 from tests.support.project import ROOT, Project, recall_analyses
 
@@ -217,8 +218,8 @@ def test_the_sweep_of_the_docs_chooses_on_validation_clips(tmp_path, monkeypatch
     entries = yaml.safe_load(block("docs/sweeps.md", "holidays:"))
     entries["tests"]["degradations"] = entries["degradations"] = ["bi_x4"]
     project = workspace(tmp_path / "mine", **entries)
-    for name in ("town", "lake", "beach"):
-        film(tmp_path / "holidays" / f"{name}.mp4", count=5, size="128x128")
+    for number, name in enumerate(("town", "lake", "beach")):
+        shots.film(tmp_path / "holidays" / f"{name}.mp4", shots.shot(number, 5, (128, 128)))
     text = (project.root / METHODS).read_text()
     short = yaml_editor.values_of(text)
     short["basicvsr"]["small"]["training"]["iterations"] = 4

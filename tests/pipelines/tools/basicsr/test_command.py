@@ -13,7 +13,7 @@ import yaml
 from pipelines import params
 from pipelines.clips.video.images import encode_png
 from tests.pipelines.tools.basicsr.miniature import options
-from tests.support.front_door import moving
+from tests.support.shots import shot
 
 
 @pytest.fixture
@@ -69,9 +69,8 @@ def test_an_imported_fork_trains_from_its_weights_and_is_scored(fork, tmp_path):
     for folder, side in sides.items():
         for clip in "000", "001", "002":
             (fork / "datasets" / folder / clip).mkdir(parents=True)
-            for index, frame in enumerate(
-                moving(4, 32, 32, int(clip) + len(folder[:4].strip("/")))
-            ):
+            number = int(clip) + 3 * folder.startswith("Val")
+            for index, frame in enumerate(shot(number, 4, (32, 32))):
                 step = 32 // side
                 file = fork / "datasets" / folder / clip / f"{index}.png"
                 file.write_bytes(encode_png(frame[::step, ::step].copy()))

@@ -1,0 +1,95 @@
+"""Finds the clips that a training leaves out, because they repeat test or validation clips."""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from pipelines.clips import repeats
+from pipelines.clips.store import MANIFEST, Store
+from pipelines.params import Params, overlaps
+from pipelines.support.console.notes import Note, listed
+from pipelines.support.disk import atomic, digests
+from pipelines.support.errors import VSRError
+from pipelines.training.saved_network import Repeat
+
+log = logging.getLogger(__name__)
+
+_SEARCHES = Path(".vsr/repeats")
+"""Has the result of each search, so that all trainings on a corpus share one."""
+
+_SLOW = 1000
+"""The number of training clips from which a search is announced."""
+
+
+def is_ingested(root: Path, corpus: str) -> bool:
+    """Whether the workspace `root` has the HR clips of a corpus."""
+    return (root / "data" / "hr" / corpus / MANIFEST).is_file()
+
+
+def find(root: Path, loaded: Params, network: str) -> list[Repeat]:
+    """Find the training clips of an experiment or start that repeat a test or validation clip.
+
+    Only ingested corpora are searched. The stage of a training depends on each of its
+    `overlaps.held_out_corpora` whose footage is available, so these are ingested when it runs.
+    """
+    training = overlaps.training_of(loaded, network)
+    if training is None or not is_ingested(root, training.corpus):
+        return []
+    found: list[Repeat] = []
+    for other in overlaps.held_out_corpora(loaded, network):
+        if is_ingested(root, other):
+            for clip, twin in _search(root, training.corpus, other).items():
+                found.append({"clip": clip, "repeats": twin, "of": other})
+    return found
+
+
+def _search(root: Path, trained: str, held_out: str) -> dict[str, str]:
+    """Map each training clip of `trained` that repeats a held-out clip of `held_out` to that clip."""
+    folders = [root / "data" / "hr" / corpus for corpus in (trained, held_out)]
+    # A manifest has the split and the checksum of each clip.
+    inputs = [*(folder / MANIFEST for folder in folders), Path(repeats.__file__)]
+    file = root / _SEARCHES / f"{digests.of_text(' '.join(map(digests.sha256, inputs)))}.json"
+    with suppress(FileNotFoundError):
+        return dict(json.loads(file.read_bytes()))
+    training, test = map(Store, folders)
+    trained_on = training.names("train")
+    if len(trained_on) >= _SLOW:
+        log.info("searching the training clips of %s for held-out clips of %s", trained, held_out)
+    held = [*test.names("test"), *test.names("validation")]
+    found = repeats.repeats(training, trained_on, test, held)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    atomic.write(file, json.dumps(found).encode())
+    return found
+
+
+def clips(found: Sequence[Repeat]) -> frozenset[str]:
+    """The names of the training clips among these repeats."""
+    return frozenset(repeat["clip"] for repeat in found)
+
+
+def check_any_remains(found: Sequence[Repeat], hr: Path) -> None:
+    """Raise `VSRError` if these repeats are all the training clips of the store `hr`."""
+    if found and clips(found).issuperset(Store(hr).names("train")):
+        raise VSRError(
+            f"every training clip of {hr.name} repeats a test or validation clip "
+            f"({_listed(found)}): train on other footage, or name the corpus under the "
+            "experiment's `overlaps`, which leaves its scores there unranked."
+        )
+
+
+def notes(found: Sequence[Repeat]) -> list[Note]:
+    """A note for the terminal and the network's record that names the repeats, if there are any."""
+    return [Note(f"left out of the training: {_listed(found)}")] if found else []
+
+
+def _listed(found: Sequence[Repeat]) -> str:
+    faults = {}
+    for repeat in found:
+        faults[repeat["clip"]] = (
+            f"repeats the held-out clip {repeat['repeats']!r} of {repeat['of']}"
+        )
+    return listed(faults)

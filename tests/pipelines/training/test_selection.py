@@ -130,7 +130,7 @@ def test_a_resumed_training_keeps_the_same_weights(patience, tmp_path):
 def clips(path, **sizes):
     """A store of clips with a split, a number of frames and a side each."""
     frames = {
-        name: [{"rgb": picture(t, 0, side, side)} for t in range(count)]
+        name: [{"rgb": picture(t, ord(name[0]), side, side)} for t in range(count)]
         for name, (_, count, side) in sizes.items()
     }
     return store(path, {name: (sizes[name][0], frames[name]) for name in sizes})

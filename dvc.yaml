@@ -1,13 +1,9 @@
 # The stage graph, generated from the declarations in pipelines/graph/kinds.
-# It iterates over the maps in params.yaml and in cells.json, which is generated from it, so new entries need no change here.
+# It iterates over cells.json, which is generated from params.yaml, so new entries need no change here.
+# DVC has no optional dependencies. A stage that lacks one which is marked "if any" repeats another.
 
 vars:
   - cells.json:graph
-  - baselines: {} # params.yaml need not have this key
-  - externals: {} # params.yaml need not have this key
-  - joins: {} # params.yaml need not have this key
-  - latents: {} # params.yaml need not have this key
-  - starts: {} # params.yaml need not have this key
 
 metrics: # for `dvc metrics show` and `dvc metrics diff`, one row per method
   - report/dvc/metrics
@@ -49,7 +45,7 @@ plots: # for `dvc plots show` and `dvc plots diff`; the templates are in .dvc/pl
 stages:
   code:
     desc: fingerprints of the code of every stage, network and recipe, without comments and docstrings
-    cmd: python -m stages.preflight.code --release 0.10
+    cmd: python -m stages.preflight.code --release 0.11
     deps:
       - cells.json
       - models
@@ -112,7 +108,7 @@ stages:
         - corpora.${key}
       deps:
         - ${item.source}
-        - ${item.splits}
+        - ${item.splits} # if any
         - data/code/stages/${item.code}.json
       outs:
         - data/hr/${key}
@@ -154,8 +150,8 @@ stages:
       desc: segment masks of ${item.frames}
       cmd: python -m stages.masks --masks ${key}${item.options}
       params:
-        - ${item.entry}
         - priors.${item.prior}
+        - ${item.entry} # its entry of `masks`, if any
       deps:
         - data/${item.frames}
         - data/code/stages/masks.json
@@ -168,8 +164,8 @@ stages:
       desc: optical flow of ${item.frames}
       cmd: python -m stages.flows --flows ${key}${item.options}
       params:
-        - ${item.entry}
         - priors.${item.prior}
+        - ${item.entry} # its entry of `flows`, if any
       deps:
         - data/${item.frames}
         - data/code/stages/flows.json
@@ -185,33 +181,14 @@ stages:
         - priors.${item.prior}
       deps:
         - data/lr/${item.corpus}/${item.degradation}
-        - data/${item.side} # the corpus's side information; a prior that reads none repeats the LR clips
+        - ${item.side} # the side information that it reads, if any
         - data/code/priors/${item.prior}.json
         - data/code/stages/prior.json
       outs:
         - data/priors/${item.prior}/lr/${item.corpus}/${item.degradation}
 
-  scratch:
-    desc: placeholders for experiments without an initial checkpoint or a prior
-    cmd: python -m stages.scratch
-    deps:
-      - data/code/stages/scratch.json
-    outs:
-      - data/priors/none
-      - data/trained/scratch
-
-  in_step:
-    foreach: ${graph.in_step}
-    do:
-      desc: placeholder for the LR clips of ${key} that are degraded in the training step
-      cmd: python -m stages.in_step --corpus ${key}
-      deps:
-        - data/code/stages/in_step.json
-      outs:
-        - data/lr/${key}/in_step
-
   start:
-    foreach: ${starts}
+    foreach: ${graph.start}
     do:
       desc: ${item.network} ${key} for methods to start from, trained here or published
       cmd: python -m stages.start --start ${key}
@@ -227,7 +204,7 @@ stages:
         - data/trained/${key}
 
   join:
-    foreach: ${joins}
+    foreach: ${graph.join}
     do:
       desc: ${item.first} and ${item.second} in one folder, to start from both
       cmd: python -m stages.join --join ${key}
@@ -241,87 +218,56 @@ stages:
         - data/trained/${key}
 
   latents:
-    foreach: ${latents}
+    foreach: ${graph.latents}
     do:
       desc: ${item.start} with its latents of ${item.corpus} under ${item.degradation}, to train a decoder from
-      cmd: python -m stages.latents --latents ${key}
+      cmd: python -m stages.latents --latents ${key}${item.options}
       params:
         - latents.${key}
+        - ${item.prompt} # if any
       deps:
-        - data/guides/${item.start}/${item.corpus}/${item.degradation}.json
         - data/lr/${item.corpus}/${item.degradation}
+        - ${item.priors[0]} # its priors, if any
+        - ${item.priors[1]}
+        - ${item.priors[2]}
+        - ${item.priors[3]}
         - data/trained/${item.start}
         - data/code/stages/latents.json
       outs:
         - data/trained/${key}
 
-  # Dependencies in DVC cannot be conditional. The priors that a method gets on a pair are therefore recorded in a file that changes only with them.
-  guide:
-    foreach: ${graph.train}
-    do:
-      desc: the priors that ${key} gets
-      cmd: python -m stages.guide --method ${key}
-      params:
-        - corpora
-        - experiments.${key}
-        - tests.degradations
-      deps:
-        - data/priors/${item.priors[0]} # a method with fewer repeats its first
-        - data/priors/${item.priors[1]}
-        - data/priors/${item.priors[2]}
-        - data/priors/${item.priors[3]}
-        - data/code/networks/${item.method}.json # it declares whether it takes a prompt
-        - data/code/stages/guide.json
-      outs:
-        - data/guides/${key}
-
-  guide_baseline:
-    foreach: ${graph.guide_baseline}
-    do:
-      desc: the priors that ${key} gets
-      cmd: python -m stages.guide --method ${key}
-      params:
-        - baselines.${key}
-        - corpora
-        - tests.degradations
-      deps:
-        - data/priors/${item.priors[0]} # a method with fewer repeats its first
-        - data/priors/${item.priors[1]}
-        - data/priors/${item.priors[2]}
-        - data/priors/${item.priors[3]}
-        - data/code/networks/${item.method}.json # it declares whether it takes a prompt
-        - data/code/stages/guide.json
-      outs:
-        - data/guides/${key}
-
-  guide_external:
-    foreach: ${externals}
+  tool:
+    foreach: ${graph.tool}
     do:
       desc: checksums of the results or the program of ${key}
-      cmd: python -m stages.externals.guide --method ${key}
+      cmd: python -m stages.externals.tool --method ${key}
       always_changed: true # only some entries have a folder of results; unchanged checksums make nothing stale
       params:
         - externals.${key}
         - tests
       deps:
-        - data/code/stages/externals.guide.json
+        - data/code/stages/externals.tool.json
       outs:
-        - data/guides/${key}
+        - data/tools/${key}
 
   train:
     foreach: ${graph.train}
     do:
       desc: ${item.method} (${item.profile}) trained on ${item.corpus}, ${item.degradation}
-      cmd: python -m stages.train --experiment ${key}
+      cmd: python -m stages.train --experiment ${key}${item.options}
       params:
         - experiments.${key}
+        - ${item.prompt} # if any
         - recipes/methods.yaml:
             - ${item.method}.${item.profile}
       deps:
-        - data/guides/${key}/${item.corpus}/${item.degradation}.json
         - data/hr/${item.corpus}
-        - data/lr/${item.corpus}/${item.degradation}
-        - data/trained/${item.start}
+        - ${item.lr} # the stored LR clips, if any
+        - ${item.priors[0]} # its priors, if any
+        - ${item.priors[1]}
+        - ${item.priors[2]}
+        - ${item.priors[3]}
+        - ${item.checkpoint} # the network that it starts from, if any
         - data/code/networks/${item.method}.json
         - data/code/profiles/${item.method}.${item.profile}.json
         - data/code/stages/train.json
@@ -329,7 +275,7 @@ stages:
         - data/trained/${key}
 
   adopt:
-    foreach: ${baselines}
+    foreach: ${graph.adopt}
     do:
       desc: ${item.method}, in closed form or with pretrained weights
       cmd: python -m stages.adopt --baseline ${key}
@@ -346,45 +292,29 @@ stages:
 
   # Restoring and scoring are separate stages, so that a new metric does not restore the frames again.
   restore:
-    foreach: ${graph.score}
-    do: &restore
-      desc: ${item.corpus} under ${item.degradation} restored by ${item.method}
-      cmd: python -m stages.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
-      params:
-        - tests.corpora.${item.corpus}.split
-        - tests.corpora.${item.corpus}.passes
-      deps:
-        - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
-        - data/hr/${item.corpus}
-        - data/lr/${item.corpus}/${item.degradation}
-        - data/trained/${item.method}
-        - data/code/stages/restore.json
-      outs:
-        - data/restored/${item.method}/${item.corpus}/${item.degradation}
-
-  restore_baseline:
-    foreach: ${graph.score_baseline}
-    do: *restore
-
-  restore_external:
-    foreach: ${graph.score_external}
+    foreach: ${graph.restore}
     do:
       desc: ${item.corpus} under ${item.degradation} restored by ${item.method}
-      cmd: python -m stages.externals.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
+      cmd: python -m stages.${item.module} --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
       params:
-        - externals.${item.method}
         - tests.corpora.${item.corpus}.split
+        - ${item.settings} # the network's passes, or the entry of another tool
+        - ${item.prompt} # if any
       deps:
-        - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
         - data/hr/${item.corpus}
         - data/lr/${item.corpus}/${item.degradation}
-        - data/code/stages/externals.restore.json
+        - ${item.tested} # the network, or the checksums of another tool
+        - ${item.priors[0]} # its priors, if any
+        - ${item.priors[1]}
+        - ${item.priors[2]}
+        - ${item.priors[3]}
+        - data/code/stages/${item.module}.json
       outs:
         - data/restored/${item.method}/${item.corpus}/${item.degradation}
 
   score:
     foreach: ${graph.score}
-    do: &score
+    do:
       desc: scores of ${item.method} on ${item.corpus} under ${item.degradation}
       cmd: python -m stages.score --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
       params:
@@ -398,46 +328,19 @@ stages:
       outs:
         - results/${item.method}/${item.corpus}/${item.degradation}
 
-  score_baseline:
-    foreach: ${graph.score_baseline}
-    do: *score
-
-  score_external:
-    foreach: ${graph.score_external}
-    do: *score
-
   # Measures time and memory, so `vsr repro` runs nothing else at the same time.
   measure:
     foreach: ${graph.measure}
-    do: &measure
-      desc: cost of ${item.method} on ${item.corpus}
-      cmd: python -m stages.measure --method ${item.method} --corpus ${item.corpus}${item.options}
-      params:
-        - tests.corpora.${item.corpus}.split
-        - tests.corpora.${item.corpus}.passes
-      deps:
-        - data/hr/${item.corpus}
-        - data/trained/${item.method}
-        - data/code/stages/${item.code}.json
-      outs:
-        - results/${item.method}/${item.corpus}/_measured
-
-  measure_baseline:
-    foreach: ${graph.measure_baseline}
-    do: *measure
-
-  measure_external:
-    foreach: ${graph.measure_external}
     do:
       desc: cost of ${item.method} on ${item.corpus}
-      cmd: python -m stages.externals.measure --method ${item.method} --corpus ${item.corpus}
+      cmd: python -m stages.${item.module} --method ${item.method} --corpus ${item.corpus}${item.options}
       params:
-        - externals.${item.method}
         - tests.corpora.${item.corpus}.split
+        - ${item.settings} # the network's passes, or the entry of another tool
       deps:
-        - data/guides/${item.method}/command.json
         - data/hr/${item.corpus}
-        - data/code/stages/externals.measure.json
+        - ${item.tested} # the network, or the checksums of another tool
+        - data/code/stages/${item.code}.json
       outs:
         - results/${item.method}/${item.corpus}/_measured
 

@@ -1,23 +1,20 @@
 """One thin module per DVC stage, which dvc.yaml runs as `python -m stages.<name>`.
 
 A stage reads its entry of params.yaml, has the code in `pipelines/` do the work, and writes its
-outputs. Its declaration is in `pipelines/graph/kinds/`. Read `degrade.py` first, a short and typical
-stage. Then read `common.py`, which starts and ends a stage. In the order of a run, the stages are:
+outputs. It takes its name, options and paths from its declaration in `pipelines/graph/kinds/`.
+Read `degrade.py` first, a short and typical stage. Then read `common.py`, which starts and ends
+a stage. In the order of a run, the stages are:
 
 - Checks and checksums: `preflight/`.
 - Clips: `split.py` chooses held-out clips, and `ingest.py` stores the HR clips. `degrade.py` makes
   LR clips from them, and `given.py` reads those that come with a corpus.
 - Priors: `masks.py`, `flows.py` and, for a user's code, `prior.py`, which share `prior_store.py`.
-  `guide.py` records which prior a method gets.
 - Initial checkpoints: `start.py`, `join.py` and `latents.py`.
 - Networks: `train.py` trains one, and `adopt.py` saves a baseline that needs no training.
   `train.py` and `start.py` run their trainings through `ray_train.py`.
 - Tests: `restore.py`, `score.py` with `evaluation/`, and `measure.py`. `externals/` restores and
   measures with other tools.
 - `report.py` compares all results.
-
-DVC's dependencies cannot be conditional. So `scratch.py` and `in_step.py` write placeholders for
-trainings without an initial checkpoint, a prior or stored LR clips.
 
 Stage commands run whichever `python` the shell finds. If that interpreter lacks the project's
 packages, importing this package restarts the command in the `.venv` of `make setup`, so that

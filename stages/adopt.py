@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
 from functools import partial
 
-from pipelines import networks, params, weights
+from pipelines import networks, weights
+from pipelines.graph.kinds.adopt import ADOPT
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.starts import given_weights
-from stages.common import begin, data, end, main
+from stages.common import Job, begin, end, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write the baseline's network and record to `data/trained/<baseline>`."""
-    name = arguments.baseline
-    stage, loaded = begin(f"adopt@{name}")
-    baseline = params.entry("baseline", loaded.baselines, name)
+    (name,) = job.keys
+    stage, loaded = begin(job), job.loaded
+    baseline = loaded.baselines[name]
     profile = loaded.methods[baseline.method][baseline.profile]
     origin: dict[str, str | None] = {"weights": None}
     if baseline.weights:
@@ -41,7 +41,7 @@ def run(arguments: Namespace) -> None:
         ),
     }
     earlier.supersede_if_forced(stage)
-    out = data("trained", name)
+    out = job.output
 
     def save() -> None:
         network = create()
@@ -58,4 +58,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "baseline", about="Save a baseline without training it.")
+    main(ADOPT, run)

@@ -1,4 +1,4 @@
-"""Code that all stages share: command line, error handling, run key and data paths."""
+"""Code that all stages share: command line, error handling, run key and paths."""
 
 from __future__ import annotations
 
@@ -8,11 +8,15 @@ import logging
 import os
 import shutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 
 from pipelines import params
+from pipelines.graph.kind import Entry, Located, StageKind
+from pipelines.graph.study import Study
 from pipelines.own_code import observed
 from pipelines.runtime import keyed_code
 from pipelines.runtime.dependencies import our_code, snapshots
@@ -30,39 +34,72 @@ from stages import STARTED
 log = logging.getLogger(__name__)
 
 ROOT = params.ROOT
-SPLIT_HELP = "only the clips of this split"
 
 _params_at_start: dict[str, snapshot.File] = {}
 """The files of the params, as they were before the stage first read them."""
 _begun: list[lineage.Stage] = []
 
 
-def main(
-    work: Callable[[argparse.Namespace], None], *arguments: str, about: str, **optional: str
-) -> None:
-    """Run a stage from the command line: `python -m stages.<stage> --<argument> NAME …`.
+@dataclass(frozen=True)
+class Job:
+    """The stage that this process runs. Its name and paths come from its declaration.
+
+    Attributes:
+        kind: the declaration.
+        keys: the parts of its name after `@`, such as a corpus and a degradation.
+        options: the further options of its command, such as `split`; None for one that it lacks.
+    """
+
+    kind: StageKind
+    keys: tuple[str, ...] = ()
+    options: Mapping[str, str | None] = field(default_factory=dict)
+    root: Path = ROOT
+
+    @property
+    def name(self) -> str:
+        """Its name in DVC, such as `train@tiny`."""
+        return self.kind.stage(*self.keys)
+
+    @property
+    def label(self) -> str:
+        """The beginning of its messages, such as `degrade reds bi_x4`."""
+        return " ".join([self.kind.name, *self.keys])
+
+    @cached_property
+    def loaded(self) -> params.Params:
+        """The contents of params.yaml. Raises a `VSRError` if it is invalid."""
+        return params.load()
+
+    @cached_property
+    def entry(self) -> Entry:
+        """Its entry. Raises a `VSRError` if params.yaml gives no such stage."""
+        entries = self.kind.list_entries(Study(self.loaded, targets=[self.name]))
+        by_name = {self.kind.stage(entry.key): entry for entry in entries}
+        return params.entry("stage", by_name, self.name)
+
+    def path(self, declared: Located) -> Path:
+        """The place of one of its declared inputs or outputs."""
+        return self.root / declared.at(self.entry.key, **self.entry.values)
+
+    @property
+    def output(self) -> Path:
+        """The place of its first output, which for most kinds is the only one."""
+        return self.path(self.kind.outputs[0])
+
+
+def main(kind: StageKind, work: Callable[[Job], None]) -> None:
+    """Run a stage from the command line, with the options that its declaration gives it.
 
     An error that the user can fix is printed as one sentence, with exit status 1
     (see `translate_errors`). The message names the stage's log file, which has the traceback and
     all output.
-
-    Args:
-        work: the stage's function; receives the parsed arguments.
-        arguments: names of the required options.
-        about: the description for `--help`.
-        optional: the help of each further option, by its name.
     """
     freeze_objects()  # imported objects are permanent, so the garbage collector can skip them
     gc.enable()
-    parser = argparse.ArgumentParser(description=about)
-    for argument in arguments:
-        parser.add_argument(f"--{argument}", required=True, metavar="NAME")
-    for argument, text in optional.items():
-        parser.add_argument(f"--{argument}", help=text)
     logs.configure()
     with _errors_as_status(), ExitStack() as stack:
         with translate_errors():
-            parsed = parser.parse_args()
+            job = _parse_command(kind)
             status.listen_to_request()
             root = params.workspace()
             file = logs.file_of(
@@ -72,7 +109,7 @@ def main(
         try:
             with translate_errors(), integrity.session(root), _from_snapshot(root):
                 checkout.use_networks(root / checkout.NETWORKS)
-                work(parsed)
+                work(job)
         except SystemExit as ended:
             if isinstance(ended.code, str):
                 ended.code += f" Log: {file}"
@@ -82,6 +119,23 @@ def main(
             log.exception(status.attach_errors(message))
             raise SystemExit(1) from None
     freeze_objects()  # shortens the collection at exit, which takes up to a second with torch
+
+
+def _parse_command(kind: StageKind) -> Job:
+    """Read the key and the options of a stage from this process's command line."""
+    parser = argparse.ArgumentParser(description=kind.description)
+    words = kind.arguments.split()
+    naming = []
+    for flag, value in zip(words[::2], words[1::2], strict=True):
+        is_part_of_key = value.startswith("${")
+        argument = parser.add_argument(flag, required=is_part_of_key)
+        if is_part_of_key:
+            naming.append(argument.dest)
+    for option in (*kind.options, *kind.selectors):
+        parser.add_argument(f"--{option}")
+    given = vars(parser.parse_args())
+    keys = tuple(given.pop(name) for name in naming)
+    return Job(kind, keys, given)
 
 
 @contextmanager
@@ -115,29 +169,29 @@ def _errors_as_status() -> Iterator[None]:
         raise
 
 
-def begin(name: str) -> tuple[lineage.Stage, params.Params]:
-    """Start a stage: compute its run key, load params.yaml and create its work folder.
+def begin(job: Job) -> lineage.Stage:
+    """Start a stage: compute its run key and create its work folder.
 
-    `name` is the stage's name in DVC, such as `train@tiny`. The run key is a hash of the stage's
-    settings, code and input files. Damaged input files are repaired, if there is another copy.
-    From here on, the stage reads the user's code and params from a snapshot.
+    The run key is a hash of the stage's settings, code and input files. Damaged input files are
+    repaired, if there is another copy. From here on, the stage reads the user's code and params
+    from a snapshot.
 
     An earlier run with this key may have finished without DVC recording it, e.g. because DVC was
     killed. Then the outputs of that run are put back, and the process exits with status 0.
 
     Returns:
-        The stage, which must be passed to `end`, and the contents of params.yaml.
+        The stage, which must be passed to `end`.
 
     Raises:
         VSRError: params.yaml is invalid, DVC does not know the stage, or its code was edited during
             the import.
     """
-    params.load()  # reports errors in params.yaml more clearly than DVC does
+    # The entry comes from params.yaml, whose errors we report more clearly than DVC does.
+    name = job.kind.stage(job.entry.key)
     if "DVC_STAGE" not in os.environ:  # started by hand, so nothing has prepared the workspace
         hook.prepare(ROOT, ["repro", "--single-item", name])
     stage = keyed_code.enter(name, ROOT, _params_at_start or snapshots.settings_of(ROOT), STARTED)
     _begun.append(stage)
-    loaded = params.load()
     integrity.check_inputs(ROOT, stage.inputs)
     unrecorded.free_recorded(ROOT)  # else finished stages' work folders pile up in `dvc repro`
     lineage.start_work(stage)
@@ -147,11 +201,11 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
             "reused the outputs of its last run, which had ended before DVC recorded them"
         )
         raise SystemExit(0)
-    return stage, loaded
+    return stage
 
 
-def check_data(*paths: str) -> None:
-    """Check and repair the files in `paths`, which are relative to `data/`.
+def check_data(job: Job, *inputs: Located) -> None:
+    """Check and repair the files of some declared inputs.
 
     `begin` does this for all inputs of a stage. So this function is needed only for inputs that are
     read before `begin`. Clips are not checked here, but when a `Store` reads them.
@@ -159,7 +213,7 @@ def check_data(*paths: str) -> None:
     Raises:
         VSRError: a file is damaged, and there is no other copy.
     """
-    integrity.check_inputs(ROOT, (f"data/{path}" for path in paths))
+    integrity.check_inputs(ROOT, (each.at(job.entry.key, **job.entry.values) for each in inputs))
 
 
 def end(stage: lineage.Stage) -> None:
@@ -177,16 +231,3 @@ def end(stage: lineage.Stage) -> None:
         unrecorded.keep(stage)
     else:
         shutil.rmtree(stage.work, ignore_errors=True)
-
-
-def data(*parts: str) -> Path:
-    """Return the path of `parts` under the workspace's `data/` folder."""
-    return ROOT.joinpath("data", *parts)
-
-
-def prior_store(prior: str, frames: str) -> Path:
-    """Return the path of the store that holds a prior (masks, flow, …) for a set of frames.
-
-    `frames` is `lr/<corpus>/<degradation>` or `hr/<corpus>`.
-    """
-    return data("priors", prior, frames)

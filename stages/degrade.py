@@ -3,34 +3,33 @@
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 from functools import partial
 
-from pipelines import params
 from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
+from pipelines.graph.kinds.degrade import DEGRADE
+from pipelines.graph.kinds.shared import HR_CLIPS
 from pipelines.params.own_code import entries_in
 from pipelines.runtime import placement, run_stage
-from stages.common import SPLIT_HELP, begin, data, end, main
+from stages.common import Job, begin, end, main
 
 log = logging.getLogger("stages.degrade")
 
 
-def degrade(arguments: Namespace) -> None:
+def degrade(job: Job) -> None:
     """Degrade the corpus's HR clips and write them to `data/lr/<corpus>/<degradation>`."""
-    corpus = arguments.corpus
-    degradation = arguments.degradation
-    stage, loaded = begin(f"degrade@{corpus}-{degradation}")
-    recipe = params.entry("recipe", loaded.recipes, degradation)
+    _, degradation = job.keys
+    stage, loaded = begin(job), job.loaded
+    recipe = loaded.recipes[degradation]
     recipes.check(recipe)
-    hr = Store(data("hr", corpus))
+    hr = Store(job.path(HR_CLIPS))
     clips = run_stage.ClipWork(
-        label=f"degrade {corpus} {degradation}",
+        label=job.label,
         source=hr,
-        jobs={clip: recipes.ClipJob(hr.path, clip) for clip in hr.names(arguments.split)},
+        jobs={clip: recipes.ClipJob(hr.path, clip) for clip in hr.names(job.options["split"])},
         factory=lambda device: partial(recipes.Degrade, recipe, degradation),
-        out=data("lr", corpus, degradation),
+        out=job.output,
         seconds_per_pixel=None if any(entries_in(recipe)) else placement.PIXEL,
         folder="lr",
     )
@@ -41,10 +40,4 @@ def degrade(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(
-        degrade,
-        "corpus",
-        "degradation",
-        about="Make the LR clips of a corpus under a degradation.",
-        split=SPLIT_HELP,
-    )
+    main(DEGRADE, degrade)

@@ -5,41 +5,39 @@ It stores forward and backward flow, each with its occlusion mask.
 
 from __future__ import annotations
 
-from argparse import Namespace
+from pathlib import Path
 
 from pipelines.clips.store import MANIFEST, Store
+from pipelines.graph.kinds.priors import FLOWS
+from pipelines.graph.kinds.shared import TRUTH
 from pipelines.params.cells import prior_stages
 from pipelines.priors import flows, picture
-from stages.common import SPLIT_HELP, begin, data, end, main
+from stages.common import Job, begin, end, main
 from stages.prior_store import computing
 
 COLUMNS = {"flow_forward", "flow_backward", "occlusion_forward", "occlusion_backward"}
 
 
-def estimate(arguments: Namespace) -> None:
+def estimate(job: Job) -> None:
     """Estimate the flow of the clips, write it to `data/priors/<prior>/<frames>` and log it."""
-    name = arguments.flows
-    stage, loaded = begin(f"flows@{name}")
+    stage, loaded = begin(job), job.loaded
     entry = prior_stages(loaded)[stage.name]
-    label = f"flows {name} ({loaded.priors[entry.prior].backend})"
-    split = arguments.split
-    with computing(
-        stage, loaded, "flow", entry, split, flows.Flows, label, scales=flows.SCALES
-    ) as done:
-        summary = {**flows.summary(done.store), **errors(done.store, entry.corpus)}
+    label = f"{job.label} ({loaded.priors[entry.prior].backend})"
+    with computing(job, stage, "flow", entry, flows.Flows, label, scales=flows.SCALES) as done:
+        truth = job.root / TRUTH.at(corpus=entry.corpus)
+        summary = {**flows.summary(done.store), **errors(done.store, truth)}
         done.run.metrics(0, summary)
         done.run.images(0, picture.flow_pictures(done.frames, done.store))
     print(f"{label}: " + ", ".join(f"{key} {value:.3g}" for key, value in summary.items()))
     end(stage)
 
 
-def errors(estimated: Store, corpus: str) -> dict[str, float]:
-    """Return the endpoint errors of the estimated flow against the corpus's exact flow.
+def errors(estimated: Store, path: Path) -> dict[str, float]:
+    """Return the endpoint errors of the estimated flow against the exact flow in `path`.
 
     The errors are in pixels, over all pixels and over those visible in both frames. The result is
     empty if the corpus has no exact flow that can be compared with these frames.
     """
-    path = data("truth", corpus)
     if not (path / MANIFEST).exists():
         return {}
     truth = Store(path)
@@ -56,9 +54,4 @@ def errors(estimated: Store, corpus: str) -> dict[str, float]:
 
 
 if __name__ == "__main__":
-    main(
-        estimate,
-        "flows",
-        about="Estimate the optical flow between the HR or LR frames of a corpus.",
-        split=SPLIT_HELP,
-    )
+    main(FLOWS, estimate)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 from functools import partial
 
 from pipelines import params
@@ -13,22 +12,24 @@ from pipelines.clips.ingest import lengths
 from pipelines.clips.store import Store, assemble
 from pipelines.evaluation import misalignment
 from pipelines.evaluation.given_pairs import IngestGiven
+from pipelines.graph.kinds.given import GIVEN
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.trial import sample
-from stages.common import ROOT, begin, data, end, main
+from pipelines.support import layout
+from stages.common import ROOT, Job, begin, end, main
 
 log = logging.getLogger("stages.given")
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write the corpus's own LR clips to `data/lr/<corpus>/given`; empty if it has none."""
-    name = arguments.corpus
-    stage, loaded = begin(f"given@{name}")
-    corpus = params.entry("corpus", loaded.corpora, name)
+    (name,) = job.keys
+    stage, loaded = begin(job), job.loaded
+    corpus = loaded.corpora[name]
     # A trial without the footage takes its clips from those that the workspace has ingested.
     if sample.link_ingested(stage, loaded, name):
         return end(stage)
@@ -36,9 +37,9 @@ def run(arguments: Namespace) -> None:
     taken = sample.names(ROOT, loaded, name, [lr for lr, _ in listed])
     jobs = {lr.name: (lr, hr) for lr, hr in listed if lr.name in taken}
     clips = [lr for lr, _ in jobs.values()]
-    out = data("lr", name, params.GIVEN)
+    out = job.output
     if clips:
-        identify = partial(clip_sources.identify, ROOT, corpus, {"data/lr": [*jobs.values()]})
+        identify = partial(clip_sources.identify, ROOT, corpus, {layout.LR: [*jobs.values()]})
         ingested = Ingested(stage, identify)
         reused = ingested.find({"lr": out})
         new = [clip for clip in clips if clip.name not in reused["lr"]]
@@ -48,7 +49,7 @@ def run(arguments: Namespace) -> None:
                 IngestGiven,
                 {"lr": (out, None)},
                 stage.work,
-                label=f"given {name}",
+                label=job.label,
                 lengths=lengths(clips),
                 verify=partial(verify, stage),
                 here=place.here,
@@ -67,4 +68,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "corpus", about="Read the LR clips that come with a corpus.")
+    main(GIVEN, run)

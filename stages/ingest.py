@@ -7,7 +7,6 @@ rendered LR clips with their buffers.
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 from collections.abc import Callable
 from functools import partial
 
@@ -20,10 +19,11 @@ from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.excerpts.reading import ExcerptReader
 from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
+from pipelines.graph.kinds.ingest import HR, INGEST, RENDERED_BUFFERS, RENDERED_LR, TRUTH
 from pipelines.priors import motion_vectors
 from pipelines.runtime import ledger, placement
 from pipelines.runtime.dvc import sources
-from pipelines.runtime.dvc.lineage import require, verify
+from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.reuse import clip_sources, held_out
 from pipelines.runtime.reuse.earlier import Ingested
@@ -31,28 +31,26 @@ from pipelines.runtime.storage import space
 from pipelines.runtime.trial import sample
 from pipelines.runtime.workers import Worker
 from stages import excerpts
-from stages.common import ROOT, begin, data, end, main, prior_store
+from stages.common import ROOT, Job, begin, end, main
 
 log = logging.getLogger("stages.ingest")
 
 
-def ingest(arguments: Namespace) -> None:
+def ingest(job: Job) -> None:
     """Write a corpus to `data/hr/<corpus>`, and all other arrays to `data/truth/<corpus>`.
 
     Also writes `data/lr/<corpus>/rendered` and its prior `rendered`. These two stores are empty if
     the corpus has no rendered LR clips.
     """
-    name = arguments.corpus
-    stage, loaded = begin(f"ingest@{name}")
+    (name,) = job.keys
+    stage, loaded = begin(job), job.loaded
     # The footage can change while the stage `check` is up to date.
     space.announce_in_stage(ROOT, loaded, ingesting=name)
-    corpus = params.entry("corpus", loaded.corpora, name)
+    corpus = loaded.corpora[name]
     # A trial without the footage takes its clips from those that the workspace has ingested.
     if sample.link_ingested(stage, loaded, name):
         return end(stage)
     sources.check_caption_table(ROOT, loaded, name)
-    if isinstance(corpus, params.OwnCorpus):
-        require(stage, f"data/code/stages/ingest@{name}.json")
     if not isinstance(corpus, params.Embedded):
         log.info(f"ingest {name}: listing the clips of {corpus.source}")
     has_excerpts = isinstance(corpus, params.Footage) and corpus.excerpts is not None
@@ -71,12 +69,12 @@ def ingest(arguments: Namespace) -> None:
         stage, partial(clip_sources.identify_ingested, ROOT, corpus, hr_clips, lr_clips)
     )
     outputs: dict[str, store_builder.Output] = {
-        "hr": (data("hr", name), ["rgb"]),
-        "truth": (data("truth", name), None),
+        "hr": (job.path(HR), ["rgb"]),
+        "truth": (job.path(TRUTH), None),
     }
     rendered: dict[str, store_builder.Output] = {
-        "lr": (data("lr", name, params.RENDERED), ["rgb"]),
-        "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
+        "lr": (job.path(RENDERED_LR), ["rgb"]),
+        "buffers": (job.path(RENDERED_BUFFERS), None),
     }
     scales = synthetic.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
     reader: Callable[[], Worker[SourceClip, store_builder.Part]] = Ingest
@@ -105,13 +103,13 @@ def ingest(arguments: Namespace) -> None:
                 verify=partial(verify, stage),
                 here=place.here,
             )
-    stored.write(data("hr", name), {clip.name: clip.caption for clip in hr_clips if clip.caption})
+    stored.write(job.path(HR), {clip.name: clip.caption for clip in hr_clips if clip.caption})
     if isinstance(corpus, params.Footage | params.Pairs | params.Unpaired):
-        for clip in Store(data("hr", name)).clips.values():
+        for clip in Store(job.path(HR)).clips.values():
             for note in clip.attributes.parameters.get("notes", []):
                 log.warning(f"{clip.attributes.source}: {note}.")
     if has_excerpts:
-        excerpts.report_conversions(name, Store(data("hr", name)))
+        excerpts.report_conversions(name, Store(job.path(HR)))
     if corpus.kind in ("gbuffers", "rdg"):
         for stores in outputs, rendered:
             frames, buffers = (Store(path) for path, _ in stores.values())
@@ -122,4 +120,4 @@ def ingest(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(ingest, "corpus", about="Make the HR clips of a corpus.")
+    main(INGEST, ingest)

@@ -4,24 +4,22 @@ from __future__ import annotations
 
 import json
 import shutil
-from argparse import Namespace
 
-from pipelines import params
+from pipelines.graph.kinds.join import FIRST, JOIN, SECOND
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.training import saved_network
-from stages.common import begin, data, end, main
+from stages.common import Job, begin, end, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write the weights of both networks and a combined record to `data/trained/<join>`.
 
     The record lists the two original records under `parts`, each with the `file` of its weights.
     """
-    name = arguments.join
-    stage, loaded = begin(f"join@{name}")
-    join = params.entry("join", loaded.joins, name)
-    folders = {"first": data("trained", join.first), "second": data("trained", join.second)}
+    (name,) = job.keys
+    stage = begin(job)
+    folders = {"first": job.path(FIRST), "second": job.path(SECOND)}
     parts = {
         f"{place}.safetensors": saved_network.read(folder) for place, folder in folders.items()
     }
@@ -34,7 +32,7 @@ def run(arguments: Namespace) -> None:
         "parts": [{**part, "file": file} for file, part in parts.items()],
     }
     verify(stage)
-    with atomic_folder(data("trained", name)) as building:
+    with atomic_folder(job.output) as building:
         for file, folder in zip(parts, folders.values(), strict=True):
             shutil.copyfile(folder / saved_network.WEIGHTS, building / file)
         (building / saved_network.RECORD).write_text(
@@ -44,4 +42,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "join", about="Join two trained networks to start from both.")
+    main(JOIN, run)

@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 
+from pipelines.graph.kinds.priors import MASKS
 from pipelines.params.cells import prior_stages
 from pipelines.priors import masks, picture
-from stages.common import SPLIT_HELP, begin, end, main
+from stages.common import Job, begin, end, main
 from stages.prior_store import computing
 
 log = logging.getLogger("stages.masks")
 
 
-def segment(arguments: Namespace) -> None:
+def segment(job: Job) -> None:
     """Segment the clips, write the masks to `data/priors/<prior>/<frames>` and log a summary."""
-    name = arguments.masks
-    stage, loaded = begin(f"masks@{name}")
+    stage, loaded = begin(job), job.loaded
     entry = prior_stages(loaded)[stage.name]
-    label = f"masks {name} ({loaded.priors[entry.prior].backend})"
-    with computing(stage, loaded, "masks", entry, arguments.split, masks.Masks, label) as done:
+    label = f"{job.label} ({loaded.priors[entry.prior].backend})"
+    with computing(job, stage, "masks", entry, masks.Masks, label) as done:
         summary = masks.summary(done.store)
         done.run.metrics(0, summary)
         done.run.images(0, picture.mask_pictures(done.frames, done.store))
@@ -33,4 +32,4 @@ def segment(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(segment, "masks", about="Segment the HR or LR frames of a corpus.", split=SPLIT_HELP)
+    main(MASKS, segment)

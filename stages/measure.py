@@ -5,7 +5,6 @@ Nothing else should run on the machine meanwhile.
 
 from __future__ import annotations
 
-from argparse import Namespace
 from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
@@ -19,32 +18,34 @@ from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store
 from pipelines.evaluation import results
-from pipelines.evaluation.results import MEASURED, Cost, Timing
+from pipelines.evaluation.results import Cost, Timing
+from pipelines.graph.kinds.measure import MEASURE
+from pipelines.graph.kinds.shared import HR_CLIPS, NETWORK_CODE, TESTED_NETWORK
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier, timings
 from pipelines.support.machine.cpu import all_threads, prepare_process
 from pipelines.training import saved_network
-from stages.common import ROOT, begin, data, end, main
+from stages.common import ROOT, Job, begin, end, main
 
 if TYPE_CHECKING:  # it imports torch
     from pipelines.priors.computed import Model
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Measure the method, write `results/<method>/<corpus>/_measured` and log it to MLflow."""
     prepare_process()
-    name, corpus = arguments.method, arguments.corpus
-    stage, loaded = begin(params.load().stage("measure", name, corpus))
-    test = params.entry("tested corpus", loaded.tests.corpora, corpus)
-    record = saved_network.read(data("trained", name))
+    name, corpus = job.keys
+    stage, loaded = begin(job), job.loaded
+    test = loaded.tests.corpora[corpus]
+    trained, hr = job.path(TESTED_NETWORK), job.path(HR_CLIPS)
+    record = saved_network.read(trained)
     # A renderer's buffers and side information come with the frames, and take no time.
     models = map(loaded.priors.get, loaded.priors_for(name))
     priors = [model for model in models if model and not isinstance(model, params.GivenPrior)]
-    trained, hr = data("trained", name), data("hr", corpus)
     scales = [record["scale"]]
-    if record["any_scale"] and arguments.scales:
-        shown = map(float, arguments.scales.split(","))
+    if record["any_scale"] and (listed := job.options["scales"]):
+        shown = map(float, listed.split(","))
         # The network's own scale comes first, because the first measurement is the main one.
         scales = sorted(shown, key=lambda scale: scale != record["scale"])
     shapes = _shapes(trained, record, Store(hr), test, priors)
@@ -56,7 +57,7 @@ def run(arguments: Namespace) -> None:
         measurements.append(timings.shared(stage, shapes | {"scale": float(scale)}, on_device))
     (counted, timing), *others = measurements
     verify(stage)
-    results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing, others)
+    results.write_measured(job.output, counted, timing, others)
     print(
         f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame, "
         f"{timing.throughput:.3g} frames per second from disk to disk, {timing.delay:.3g} s delay "
@@ -84,7 +85,7 @@ def _shapes(
         names = file.keys()
         layout = file.metadata(), {name: file.get_slice(name).get_shape() for name in names}
     clip = hr.split(test.split)[0]
-    code = data("code", "networks", f"{record['network']}.json")
+    code = ROOT / NETWORK_CODE.at(method=record["network"])
     models = [prior.model_dump(mode="json") for prior in priors]
     return {
         "weights": layout,
@@ -163,10 +164,4 @@ def measured(
 
 
 if __name__ == "__main__":
-    main(
-        run,
-        "method",
-        "corpus",
-        about="Measure the cost of a method.",
-        scales="those at which to measure a network of any scale, such as 2,4,8",
-    )
+    main(MEASURE, run)

@@ -2,33 +2,30 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
 from functools import partial
 from pathlib import Path
 
 from pipelines import params
+from pipelines.graph.kinds.priors import PRIOR
+from pipelines.graph.kinds.shared import TRUTH
 from pipelines.priors import given, own_prior
-from pipelines.runtime.dvc.lineage import require
-from stages.common import SPLIT_HELP, begin, data, end, main
+from stages.common import Job, begin, end, main
 from stages.prior_store import computing
 
 
-def compute(arguments: Namespace) -> None:
+def compute(job: Job) -> None:
     """Write the prior to `data/priors/<prior>/lr/<corpus>/<degradation>`, and log a summary."""
-    name, corpus, degradation = arguments.prior, arguments.corpus, arguments.degradation
-    stage, loaded = begin(f"prior@{name}-{corpus}-{degradation}")
-    model = params.entry("prior of your own", loaded.own_priors | loaded.given_priors, name)
+    name, corpus, degradation = job.keys
+    stage, loaded = begin(job), job.loaded
+    model = loaded.priors[name]
     entry = params.FramesPrior(prior=name, frames=f"lr/{corpus}/{degradation}")
-    label = f"prior {name} {corpus} {degradation}"
     is_given = isinstance(model, params.GivenPrior)
-    if is_given:
-        require(stage, f"data/truth/{corpus}")
-    worker = partial(_worker, data("truth", corpus))
-    with computing(stage, loaded, model.backend, entry, arguments.split, worker, label) as done:
+    worker = partial(_worker, job.path(TRUTH))
+    with computing(job, stage, model.backend, entry, worker, job.label) as done:
         summary = given.summary(done.store) if is_given else own_prior.summary(done.store)
         done.run.metrics(0, summary)
     described = ", ".join(f"{key} {value:.4g}" for key, value in summary.items())
-    print(f"{label}: {described or 'no clips'}")
+    print(f"{job.label}: {described or 'no clips'}")
     end(stage)
 
 
@@ -41,11 +38,4 @@ def _worker(
 
 
 if __name__ == "__main__":
-    main(
-        compute,
-        "prior",
-        "corpus",
-        "degradation",
-        about="Compute a prior of your own for the LR frames of a pair.",
-        split=SPLIT_HELP,
-    )
+    main(PRIOR, compute)

@@ -10,12 +10,13 @@ from typing import Any, NamedTuple
 
 from pipelines import params, weights
 from pipelines.clips.store import Store
+from pipelines.graph.kinds.priors import FRAMES
 from pipelines.runtime import placement, run_stage, tracking
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray.store_builder import Part
 from pipelines.runtime.tracking.priors import tracked
 from pipelines.runtime.workers import Worker
-from stages.common import data, prior_store
+from stages.common import Job
 
 
 class Computed(NamedTuple):
@@ -28,11 +29,10 @@ class Computed(NamedTuple):
 
 @contextmanager
 def computing(
+    job: Job,
     stage: Stage,
-    loaded: params.Params,
     kind: str,
     entry: params.FramesPrior,
-    split: str | None,
     worker: Callable[[Any, str], Worker[tuple[Path, str], Part]],
     label: str,
     **options: Any,
@@ -42,7 +42,6 @@ def computing(
     Args:
         kind: `masks`, `flow`, `own` or `given`, for MLflow.
         entry: names the prior's model and its frames.
-        split: the only split to compute; None for all clips.
         worker: creates a worker from the model and a device.
         label: the prefix of the progress lines.
         options: further arguments of `store_builder.build`.
@@ -50,8 +49,9 @@ def computing(
     Raises:
         VSRError: the model's weights are missing, MLflow does not answer, or a clip failed.
     """
+    loaded, split = job.loaded, job.options["split"]
     model = loaded.priors[entry.prior]
-    frames = Store(data(entry.frames))
+    frames = Store(job.root / FRAMES.at(frames=entry.frames))
     runs_network = isinstance(model, params.Sam | params.Raft | params.OwnPrior)
     enlargement = getattr(model, "enlarge", 1) ** 2
     clips = run_stage.ClipWork(
@@ -59,10 +59,10 @@ def computing(
         source=frames,
         jobs={clip: (frames.path, clip) for clip in frames.names(split)},
         factory=lambda device: partial(worker, model, device),
-        out=prior_store(entry.prior, entry.frames),
+        out=job.output,
         seconds_per_pixel=None if runs_network else placement.PIXEL * enlargement,
         runs_network=runs_network,
-        folder=stage.name.partition("@")[0],
+        folder=job.kind.name,
     )
     with tracked(stage, kind, entry, weights.provenance(model), loaded.corpora) as run:
         yield Computed(frames, run_stage.make_store(stage, clips, **options), run)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 
 from rich.console import Console
 
 from pipelines.evaluation import results
 from pipelines.evaluation.results import Cell
+from pipelines.graph.kinds.report import REPORT
 from pipelines.params import Params
 from pipelines.report.analysis import answer, claims, outdated, summary
 from pipelines.report.papers import verdicts
@@ -23,14 +23,14 @@ from pipelines.runtime.scheduler import unscored
 from pipelines.runtime.tracking import claims as tracked_claims
 from pipelines.runtime.tracking import mirror, tracked, viewers
 from pipelines.support.console import status
-from stages.common import ROOT, begin, end, main
+from stages.common import ROOT, Job, begin, end, main
 
 log = logging.getLogger("stages.report")
 
 
-def report(arguments: Namespace) -> None:
+def report(job: Job) -> None:
     """Write `report/` from all existing results, log it to MLflow and print its conclusion."""
-    stage, loaded = begin("report")
+    stage, loaded = begin(job), job.loaded
     tracking.preflight()
     read = report_state.inputs(ROOT)
     marked = freshness.load_results(ROOT)
@@ -39,7 +39,7 @@ def report(arguments: Namespace) -> None:
         marked = page.publish(loaded, ROOT, marked)
         verify_outputs(stage)
     viewers.log(preferences.studies(ROOT, loaded, marked))
-    tracked.report(ROOT / "report", marked, loaded)
+    tracked.report(job.output, marked, loaded)
     cells = results.current(marked)
     findings = claims.findings(loaded, cells)
     outdated_methods = {cell.method for cell in marked if cell.outdated}
@@ -78,4 +78,4 @@ def _conclusion(loaded: Params, cells: list[Cell], findings: list[claims.Finding
 
 
 if __name__ == "__main__":
-    main(report, about="Write the report from all existing results.")
+    main(REPORT, report)

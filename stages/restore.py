@@ -2,69 +2,62 @@
 
 from __future__ import annotations
 
-import json
-from argparse import Namespace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store, assemble
 from pipelines.evaluation.results import DEFERRED, FAILED_TRAINING, Restored
+from pipelines.graph.kinds.restore import RESTORE
+from pipelines.graph.kinds.shared import HR_CLIPS, LR_CLIPS, TESTED_NETWORK
 from pipelines.params.references import why_not_given
-from pipelines.priors import guides
+from pipelines.priors import assignment
 from pipelines.runtime.dvc.lineage import Stage
-from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from stages.common import begin, check_data, data, end, main
+from stages.common import Job, begin, check_data, end, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write a method's restored frames to `data/restored/<method>/<corpus>/<degradation>`.
 
     If the method does not apply to the pair, the store is empty and records the reason.
     """
-    cell = name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
-    loaded = params.load()
-    out = data("restored", *cell)
-    check_data(f"trained/{name}", f"hr/{corpus}", f"lr/{corpus}/{degradation}", f"guides/{name}")
+    name, corpus, degradation = job.keys
+    out = job.output
+    check_data(job, TESTED_NETWORK, HR_CLIPS, LR_CLIPS)
     # Half of all pairs end here. They have no work to resume, so they skip the run key, which takes
     # DVC a second to compute.
-    about = _about(loaded, *cell)
+    about = _about(job)
     if not about.applicable:
         assemble(out, [], out, about.model_dump(mode="json"))
         print(f"{name} on {corpus} {degradation}: not applicable, {about.reason}")
         return
-    stage, current = begin(loaded.stage("restore", *cell))
-    if current != loaded:
-        raise VSRError(
-            f"{stage.name}: the params changed while the stage was starting: run it again."
-        )
+    stage = begin(job)
     about = about.model_copy(update={"inputs": stage.inputs})
-    if arguments.frames == "discard":
+    if job.options["frames"] == "discard":
         # The run key makes the scores stale whenever the frames would be.
         assemble(out, [], out, about.model_dump(mode="json") | {DEFERRED: stage.run_key})
         print(f"{name} on {corpus} {degradation}: no frames are kept, so `score` restores them")
     else:
-        restore_clips(about, loaded.tests.corpora[corpus].passes, stage, stage.work, out)
+        restore_clips(job, about, stage, stage.work, out)
     end(stage)
 
 
-def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> Restored:
+def _about(job: Job) -> Restored:
     """Return the record that describes a method's restored clips on a pair.
 
     Its `applicable` is false if the method cannot be tested on the pair, e.g. because their scales
     differ, and `reason` then says why. Its `inputs` stay empty, because they are known only once
     the stage has begun.
     """
-    params.entry("method", loaded.tested, name)
-    test = params.entry("tested corpus", loaded.tests.corpora, corpus)
-    record = saved_network.read(data("trained", name))
-    hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
+    loaded, (name, corpus, degradation) = job.loaded, job.keys
+    test = loaded.tests.corpora[corpus]
+    record = saved_network.read(job.path(TESTED_NETWORK))
+    hr, lr = Store(job.path(HR_CLIPS)), Store(job.path(LR_CLIPS))
     lr_clips = lr.split(test.split) if lr.clips else []
     clips = [clip.name for clip in lr_clips]
-    priors = _priors(loaded, record, name, corpus, degradation)
+    priors = _priors(job, record)
     reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips)
     for prior in loaded.priors_for(name):
         reason = reason or why_not_given(loaded, prior, corpus, degradation)
@@ -98,7 +91,9 @@ def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> R
     )
 
 
-def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -> None:
+def _announce(
+    method: str, checkpoint: Path, passes: params.Passes, lr: Store, clips: list[str]
+) -> None:
     """Print the downloads, memory and time that a method with frozen pretrained parts needs.
 
     The time is an estimate for one worker restoring all clips.
@@ -110,7 +105,6 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
 
     sizes = [(clip.frames, fit.size(clip)) for clip in map(lr.clip, clips)]
     job = forecast.Job(sizes, passes.window, passes.overlap, passes.mirrored)
-    checkpoint = data("trained", method) / saved_network.WEIGHTS
 
     def sentences() -> list[str]:
         with limit_threads(1):  # as in a worker
@@ -124,14 +118,12 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
     )
 
 
-def restore_clips(
-    about: Restored, passes: params.Passes, stage: Stage, work: Path, out: Path
-) -> None:
+def restore_clips(job: Job, about: Restored, stage: Stage, work: Path, out: Path) -> None:
     """Restore the test clips of a cell in parallel, and write them to the store `out`.
 
     Args:
-        about: names the method, the pair and the split. It is saved in the store.
-        passes: how a long clip is divided into passes of the network.
+        job: the cell's stage `restore`.
+        about: is saved in the store.
         stage: the running stage, which is `restore`, or `score` if the test keeps no frames.
         work: a folder within the stage's work folder. It collects the finished clips, so that an
             interrupted run resumes after them.
@@ -139,15 +131,17 @@ def restore_clips(
     from pipelines.restoring.pair_worker import Restore
     from pipelines.runtime import run_stage
 
-    record = saved_network.read(data("trained", about.method))
-    lr = Store(data("lr", about.corpus, about.degradation))
-    checkpoint = data("trained", about.method) / saved_network.WEIGHTS
-    priors = _priors(params.load(), record, about.method, about.corpus, about.degradation)
-    guide = _guide(about.method, about.corpus, about.degradation)
-    texts = guide.get("prompt"), data("hr", about.corpus) if guide.get("captions") else None
+    loaded, (method, corpus, _) = job.loaded, job.keys
+    record = saved_network.read(job.path(TESTED_NETWORK))
+    checkpoint = job.path(TESTED_NETWORK) / saved_network.WEIGHTS
+    lr = Store(job.path(LR_CLIPS))
+    passes = loaded.tests.corpora[corpus].passes
+    priors = _priors(job, record)
+    captions = job.path(HR_CLIPS) if loaded.reads_captions(method, corpus) else None
+    texts = loaded.prompt_for(method, corpus) or None, captions
     adaptation = saved_network.adaptation(record)
     clips = run_stage.ClipWork(
-        label=f"restore {about.method} {about.corpus} {about.degradation}",
+        label=job.label,
         source=lr,
         jobs={clip: clip for clip in lr.names(about.split)},
         factory=lambda device: partial(
@@ -163,7 +157,9 @@ def restore_clips(
         stage,
         clips,
         work=work,
-        announce=partial(_announce, about.method, passes, lr) if record.get("pretrained") else None,
+        announce=partial(_announce, method, checkpoint, passes, lr)
+        if record.get("pretrained")
+        else None,
         about=lambda device: about.model_dump(mode="json") | {"device": device},
         # A network that interpolates adds frames only between the given ones.
         lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},
@@ -207,9 +203,7 @@ def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]
     return None
 
 
-def _priors(
-    loaded: params.Params, record: saved_network.Record, method: str, corpus: str, degradation: str
-) -> dict[str, Path]:
+def _priors(job: Job, record: saved_network.Record) -> dict[str, Path]:
     """Return the store of each of a method's priors on a pair, by the network's keyword.
 
     The result is empty if the method has no prior, or one of them does not exist on this pair.
@@ -217,24 +211,13 @@ def _priors(
     Raises:
         VSRError: the method's priors are not those that its network reads.
     """
-    if not loaded.priors_for(method):
+    method, corpus, degradation = job.keys
+    if not job.loaded.priors_for(method):
         return {}
     frames = f"lr/{corpus}/{degradation}"
-    stores = guides.stores_by_keyword(data(), loaded, method, frames, record["priors"])
-    return stores if _guide(method, corpus, degradation)["prior"] else {}
-
-
-def _guide(method: str, corpus: str, degradation: str) -> dict[str, Any]:
-    """Read the prior and prompt that the stage `guide` recorded for a method on a pair."""
-    return dict(json.loads(data("guides", method, corpus, f"{degradation}.json").read_text()))
+    stores = assignment.stores(job.root, job.loaded, method, frames, record["priors"])
+    return stores if job.entry.values["priors"] else {}
 
 
 if __name__ == "__main__":
-    main(
-        run,
-        "method",
-        "corpus",
-        "degradation",
-        about="Restore a test pair with a method.",
-        frames="`discard` leaves the work to the stage `score`, which keeps no frames",
-    )
+    main(RESTORE, run)

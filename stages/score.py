@@ -2,39 +2,26 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
-from collections.abc import Sequence
-
 from pipelines.clips.store import Store
 from pipelines.evaluation import results
+from pipelines.graph.kinds.score import RESTORED, SCORE
 from pipelines.runtime.tracking.ahead import importing_ahead
-from stages.common import ROOT, check_data, data, main
+from stages.common import Job, check_data, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write a method's scores on a pair to `results/<method>/<corpus>/<degradation>`."""
-    cell = arguments.method, arguments.corpus, arguments.degradation
-    check_data("/".join(["restored", *cell]))
-    about = results.Restored.model_validate(Store(data("restored", *cell)).about)
+    check_data(job, RESTORED)
+    about = results.Restored.model_validate(Store(job.path(RESTORED)).about)
     if not about.applicable:  # nothing to resume or log: skip the run key and the slow imports
-        results.write(ROOT.joinpath("results", *cell), results.Result(**about.model_dump()), [], {})
-        print(f"score {' '.join(cell)}: not applicable, {about.reason}")
+        results.write(job.output, results.Result(**about.model_dump()), [], {})
+        print(f"{job.label}: not applicable, {about.reason}")
         return
     with importing_ahead() as log:
         from stages.evaluation.score_clips import score_and_log
 
-        score_and_log(*cell, log)
-
-
-def runs_network(names: Sequence[str]) -> bool:
-    """Return whether any of the named metrics runs a neural network.
-
-    This keeps a released import path working. The function is in `evaluation/score_clips.py`.
-    """
-    from stages.evaluation import score_clips
-
-    return score_clips.runs_network(names)
+        score_and_log(job, log)
 
 
 if __name__ == "__main__":
-    main(run, "method", "corpus", "degradation", about="Score the restored frames of a test pair.")
+    main(SCORE, run)

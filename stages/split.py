@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
-
 from pipelines import params
 from pipelines.clips import places, readers
+from pipelines.graph.kinds.split import SPLIT
 from pipelines.runtime.reuse import held_out, last_split
 from stages import excerpts
-from stages.common import ROOT, main
+from stages.common import ROOT, Job, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write the corpus's excerpts and held-out clips to `splits/<corpus>.json`.
 
     Clips that were chosen in an earlier run stay held out, and a user's edits of the file are kept.
     """
-    name = arguments.corpus
-    corpus = params.entry("corpus", params.load().corpora, name)
+    (name,) = job.keys
+    corpus = params.entry("corpus", job.loaded.corpora, name)
     assert isinstance(corpus, params.Footage)  # no other kind has these keys
     choices = held_out.read(ROOT, name)
     # If the file has no choice for this `hold_out`, e.g. because it was deleted, recover the
@@ -39,4 +38,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "corpus", about="Choose the excerpts and held-out clips of a corpus.")
+    main(SPLIT, run)

@@ -6,12 +6,14 @@ pretrained diffusion pipeline, or a method with given weights.
 
 from __future__ import annotations
 
-from argparse import Namespace
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 from models.common.frozen import Frozen
 from pipelines import networks, params, weights
+from pipelines.graph.kinds.shared import HR_CLIPS, TRUTH
+from pipelines.graph.kinds.start import START
 from pipelines.params.methods import PIPELINE
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
@@ -22,15 +24,15 @@ from pipelines.training.starts.autoencoder import AUTOENCODER, autoencoding_task
 from pipelines.training.starts.flow import flow_task
 from pipelines.training.task_protocol import Task
 from pipelines.weights import pretrained
-from stages.common import begin, data, end, main
+from stages.common import Job, begin, end, main
 from stages.ray_train import train
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Train or load the initial checkpoint, and write it to `data/trained/<start>`."""
-    name = arguments.start
-    stage, loaded = begin(f"start@{name}")
-    start = params.entry("start", loaded.starts, name)
+    (name,) = job.keys
+    stage, loaded = begin(job), job.loaded
+    start = loaded.starts[name]
     if (start.training is None) == (start.weights is None):
         raise VSRError(
             f"params.yaml: starts.{name} needs either `training` or `weights`: set exactly one of "
@@ -43,7 +45,7 @@ def run(arguments: Namespace) -> None:
         "trained_on": None,
         "params": saved_network.flat(settings),
     }
-    out = data("trained", name)
+    out = job.output
     if start.training and start.network != PIPELINE:
         create = partial(networks.create, start.network, **start.options)
         part, source = (
@@ -57,7 +59,8 @@ def run(arguments: Namespace) -> None:
 
         record |= {"corpus": start.corpus, "trained_on": start.corpus, "notes": []}
         with placement.one_connection():
-            train(stage, loaded, task_builder(start), start.training, create, record, out, headline)
+            build = task_builder(start, job.path(HR_CLIPS), job.path(TRUTH))
+            train(stage, loaded, build, start.training, create, record, out, headline)
     elif start.network == PIPELINE:
         network = networks.create(PIPELINE, **start.options)
         sources = pretrained.of_start(start)
@@ -88,16 +91,13 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
-def task_builder(start: params.Start) -> Callable[[], Task]:
+def task_builder(start: params.Start, hr: Path, truth: Path) -> Callable[[], Task]:
     """Return a function that each worker calls to build the flow or autoencoder training task."""
     assert start.training
-    hr = data("hr", start.corpus)
     if start.network == AUTOENCODER:
         return partial(autoencoding_task, start.options, start.training, hr)
-    return partial(
-        flow_task, start.network, start.options, start.training, hr, data("truth", start.corpus)
-    )
+    return partial(flow_task, start.network, start.options, start.training, hr, truth)
 
 
 if __name__ == "__main__":
-    main(run, "start", about="Make an initial checkpoint for experiments.")
+    main(START, run)

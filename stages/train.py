@@ -3,40 +3,40 @@
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 from functools import partial
 
-from pipelines import params
 from pipelines.evaluation.leaks import Leaks
+from pipelines.graph.kinds.train import TRAIN
 from pipelines.params.methods import SCRATCH
 from pipelines.runtime import placement
 from pipelines.runtime.tracking.priors import learnt_with
+from pipelines.support import layout
 from pipelines.support.console.notes import show
 from pipelines.training import saved_network
 from pipelines.training.batches.shots import cuts_to_avoid
 from pipelines.training.experiment import Setup
 from pipelines.training.objectives import objective
-from stages.common import begin, data, end, main, prior_store
+from stages.common import Job, begin, end, main
 from stages.ray_train import train
 
 log = logging.getLogger(__name__)
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Train the experiment and write its network and record to `data/trained/<experiment>`."""
-    name = arguments.experiment
-    stage, loaded = begin(f"train@{name}")
-    experiment = params.entry("experiment", loaded.experiments, name)
-    setup = Setup(loaded, name, data())
+    (name,) = job.keys
+    stage, loaded = begin(job), job.loaded
+    experiment = loaded.experiments[name]
+    setup = Setup(loaded, name, job.root)
     training = experiment.training(setup.profile)
     if training is None:
         placement.on_worker(partial(setup.adopt_start, stage.run_key))
         return end(stage)
     frozen = objective.backbones(training.losses)  # fails here if their weights are missing
-    cuts, cut_notes = cuts_to_avoid(loaded, experiment.corpus, training, data("hr"))
+    cuts, cut_notes = cuts_to_avoid(loaded, experiment.corpus, training, job.root / layout.HR)
     show(cut_notes)
     # The report also searches the other test corpora, which may not be ingested yet.
-    show(Leaks(loaded, data("hr")).between(experiment.corpus, experiment.corpus))
+    show(Leaks(loaded, job.root / layout.HR).between(experiment.corpus, experiment.corpus))
     is_foreign = placement.is_foreign(experiment.method)
     with placement.one_connection():
         plan = partial(setup.plan, training, cuts, [*cut_notes])
@@ -45,8 +45,10 @@ def run(arguments: Namespace) -> None:
             log.info("%s: %s", name, record["notes"][0])  # what was loaded, and what was not
         record["frozen"] = frozen
         priors = [
-            learnt_with(prior, prior_store(prior, setup.frames), loaded)
-            for prior in loaded.priors_for(name)
+            learnt_with(prior, job.root / store, loaded)
+            for prior, store in zip(
+                loaded.priors_for(name), job.entry.values["priors"], strict=True
+            )
         ]
         if priors:
             record["prior"] = saved_network.join_priors(priors)
@@ -54,11 +56,9 @@ def run(arguments: Namespace) -> None:
         def headline(steps: int) -> str:
             return f"trained for {steps} steps on {record['trained_on']}"
 
-        train(
-            stage, loaded, build, training, setup.network, record, data("trained", name), headline
-        )
+        train(stage, loaded, build, training, setup.network, record, job.output, headline)
     end(stage)
 
 
 if __name__ == "__main__":
-    main(run, "experiment", about="Train an experiment.")
+    main(TRAIN, run)

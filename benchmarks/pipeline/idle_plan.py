@@ -95,10 +95,9 @@ def multiply(programs: Path, root: Path, count: int) -> None:
         name = f"net{seed:03d}"
         tree["experiments"][name] = tree["experiments"][FIRST] | {"seed": seed}
         copies = json.loads(first.replace(FIRST, name))
-        for stage in f"guide@{name}", f"train@{name}":
-            copies[stage]["params"]["params.yaml"][f"experiments.{name}"]["seed"] = seed
+        copies[f"train@{name}"]["params"]["params.yaml"][f"experiments.{name}"]["seed"] = seed
         lock["stages"] |= copies
-        for outputs in "data/guides", "data/trained", "data/restored", "results":
+        for outputs in "data/trained", "data/restored", "results":
             shutil.copytree(root / outputs / FIRST, root / outputs / name)
     (root / "params.yaml").write_text(yaml.safe_dump(tree))
     (root / "dvc.lock").write_text(yaml.safe_dump(lock))

@@ -68,7 +68,7 @@ def _create(folder: Path, steps: int) -> Path:
     methods["basicvsr"]["small"]["training"]["iterations"] = steps
     file.write_text(yaml_editor.with_values(file.read_text(), methods))
     creation.commit(root)
-    _dvc(root, "repro", "degrade@own-bi_x4", "guide@net")
+    _dvc(root, "repro", "degrade@own-bi_x4")
     return root
 
 

@@ -75,7 +75,7 @@ def create(root: Path, clips: int, frames: int, size: tuple[int, int] = (216, 38
 
 def stage(kind: str) -> str:
     """The name of the stage that restores or scores with the network."""
-    return f"{kind}_baseline@{NETWORK}-{CORPUS}-{DEGRADATION}"
+    return f"{kind}@{NETWORK}-{CORPUS}-{DEGRADATION}"
 
 
 def start(root: Path, words: Sequence[str], **variables: str) -> subprocess.Popen[bytes]:

@@ -61,9 +61,6 @@ def _run() -> None:
         checkout.check()
     if root := checkout.workspace_here():
         checkout.use_networks(root / checkout.NETWORKS)
-        from pipelines.runtime.storage import remote_config
-
-        remote_config.remove_stray_verify(root)
     application()(prog_name="vsr")
 
 

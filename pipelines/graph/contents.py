@@ -7,7 +7,6 @@ DVC's cache, its hash stands for its content. That can only prevent a reuse, nev
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
@@ -17,8 +16,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from pipelines.clips.captions import stored
+from pipelines.clips.storage.layout import MANIFEST
 from pipelines.graph.run import Run
-from pipelines.priors.guides import MANIFEST
 from pipelines.support.disk import digests
 
 
@@ -38,17 +37,6 @@ Clips = Mapping[str, StoredClip]
 
 Content = Clips | str
 """What a stage reads of one input: clips, or a digest of anything else."""
-
-
-class Guide(NamedTuple):
-    """What a method gets beside the LR clips: its `combined` priors and a prompt, or else "".
-
-    `captions` says whether it reads those of the HR clips.
-    """
-
-    prior: Content
-    prompt: str
-    captions: bool = False
 
 
 def combined(priors: Sequence[Content]) -> Content:
@@ -102,7 +90,6 @@ class Contents:
         self._planned: set[str] = set()
         self._clips: dict[str, Clips | None] = {}
         self._captions: dict[str, Content] = {}
-        self._guides: dict[str, Guide | None] = {}
         self._makers: dict[str, Run | None] = {}
 
     def add(self, content: bytes) -> str:
@@ -130,11 +117,6 @@ class Contents:
     def plan_captions(self, name: str, captions: Clips) -> None:
         """Note the `captions` that the planned store `name` will have."""
         self._captions[name] = captions
-
-    def plan_guide(self, name: str, guide: Guide) -> str:
-        """Like `plan`, for a guide file. `read_guide(name)` then returns `guide`."""
-        self._guides[name] = guide
-        return self.plan(name)
 
     def is_planned(self, md5: str) -> bool:
         """Whether a hash stands for an output that does not exist yet."""
@@ -206,21 +188,6 @@ class Contents:
             }
         return self._captions[store]
 
-    def read_guide(self, md5: str) -> Guide | None:
-        """The prior's clips and the prompt that a guide names; None if it is not available."""
-        if md5 not in self._guides:
-            written = self._parse(md5)
-            if written is None:
-                self._guides[md5] = None
-            else:
-                if isinstance(written["prior"], list):
-                    priors = map(self._find_prior, written["prior"], written["sha256"])
-                    prior = combined(list(priors))
-                else:
-                    prior = self._find_prior(written["prior"], written["sha256"])
-                self._guides[md5] = Guide(prior, written.get("prompt", ""), "captions" in written)
-        return self._guides[md5]
-
     def weights(self, network: str) -> str:
         """A digest of the weights of a saved network, given DVC's hash of its folder.
 
@@ -244,20 +211,6 @@ class Contents:
             runs = () if self.is_planned(md5) else self._runs_with_output(md5)
             self._makers[md5] = next(iter(runs), None)
         return self._makers[md5]
-
-    def _find_prior(self, path: str | None, sha256: str) -> Content:
-        """The clips of the prior that a guide names by its `path` and its manifest's `sha256`.
-
-        Returns `sha256` itself if no such store is available, and "" if the guide names no prior.
-        """
-        if path is None:
-            return ""
-        for run in self._runs_with_output(path):
-            store = run.outs[path]
-            manifest = self.manifest(store)
-            if manifest is not None and hashlib.sha256(manifest).hexdigest() == sha256:
-                return self.clips(store) or {}
-        return sha256
 
 
 def _parse_manifest(manifest: bytes) -> Clips:

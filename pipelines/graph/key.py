@@ -18,18 +18,18 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from pipelines.clips.captions import stored
 from pipelines.degradations.steps.codec import Codec
 from pipelines.graph import settings
-from pipelines.graph.contents import Clips, Content, Contents, StoredClip
-from pipelines.graph.kind import Read, Splits, Unit
+from pipelines.graph.contents import Clips, Content, Contents, StoredClip, combined
+from pipelines.graph.kind import Read, Splits, StageKind, Unit
 from pipelines.graph.registry import kind_of, kind_of_module, kind_of_run
 from pipelines.graph.run import OWN_METRIC, Run, folder_of, is_fingerprint
 from pipelines.params.degradations import step_classes
+from pipelines.support import layout
 from pipelines.support.console.notes import briefly
 from pipelines.support.disk import digests
 
-PRIOR, PROMPT, WEIGHTS, NETWORK = "prior", "prompt", "data/trained", "network"
+PRIOR, WEIGHTS, NETWORK = "prior", layout.TRAINED, "network"
 """The names of inputs in a key. Stores are named by their folder, such as `data/hr`."""
 
 CAPTIONS = "captions"
@@ -163,44 +163,41 @@ class Keys:
         """The entries of `Key.inputs` for the run's dependency at `path`.
 
         Each maps a role, such as `data/hr` or `prior`, to the content that the run reads. Most
-        dependencies give one entry. A guide gives two: the prior and the prompt.
+        dependencies give one entry. All priors of a run give the same one.
         """
         md5 = run.deps[path]
         declared = kind_of_run(run).input_at(path, run)
         role = declared.role or folder_of(path)
         if declared.read is Read.CLIPS:
-            if role == "data/hr" and self._reads_captions(run):
+            if role == layout.HR and "captions" in run.listed("text"):
                 captions = _read_by(run, self.contents.captions(md5))
                 if captions:
                     return {role: self._store(run, role, md5), CAPTIONS: captions}
             return {role: self._store(run, role, md5)}
-        if declared.read is Read.GUIDE:
-            guide = self.contents.read_guide(md5)
-            if guide is None:
-                return {PRIOR: md5, PROMPT: md5}
-            return {PRIOR: _read_by(run, guide.prior), PROMPT: guide.prompt}
+        if declared.read is Read.PRIORS:
+            return {PRIOR: self._priors(run)}
         if declared.read is Read.NETWORK:
             return {role: self.contents.weights(md5), NETWORK: self._behaviour(md5)}
         if declared.read is Read.WEIGHTS:
             return {role: self.contents.weights(md5)}
         return {declared.role or path: md5}
 
-    def _reads_captions(self, run: Run) -> bool:
-        """Whether a run's guide says that its network reads the captions of the HR clips."""
-        for path in run.inputs:
-            if kind_of_run(run).input_at(path, run).read is Read.GUIDE:
-                guide = self.contents.read_guide(run.deps[path])
-                if guide is None:  # it may have said so
-                    return stored.FILE in self.contents.files(_hr_of(run))
-                return guide.captions
-        return False
+    def _priors(self, run: Run) -> Content:
+        """The clips that a run reads of its priors, as one content."""
+        stores = []
+        for name in run.listed("priors"):
+            for path, md5 in run.deps.items():
+                if path.startswith(f"{layout.PRIORS}/{name}/"):
+                    clips = self.contents.clips(md5)
+                    stores.append(md5 if clips is None else clips)
+        return _read_by(run, combined(stores))
 
     def _store(self, run: Run, role: str, md5: str) -> Content:
         """The clips that a run reads of the store with the hash `md5`; that hash if unknown."""
         clips = self.contents.clips(md5)
         # With `keep_frames: false`, a store has no clips, and only its hash tells what `score`
         # will restore.
-        if clips is None or (not clips and role == "data/restored"):
+        if clips is None or (not clips and role == layout.RESTORED):
             return md5
         return _read_by(run, clips)
 
@@ -221,7 +218,7 @@ class Keys:
         return digests.of_text(json.dumps([code, used], sort_keys=True, default=str))
 
 
-def run_key(stage: str, run: Run) -> str:
+def run_key(stage: str, run: Run, kind: StageKind | None = None) -> str:
     """The 16 hexadecimal digits that name a stage's work folder and its run in MLflow.
 
     They are a hash of the key of the work, which is made stricter in two ways:
@@ -234,8 +231,10 @@ def run_key(stage: str, run: Run) -> str:
 
     Args:
         stage: the name of the stage, such as `train@tiny`.
+        kind: its declaration, if its name does not say it.
     """
-    if kind_of(stage).module == run.kind:
+    kind = kind or kind_of(stage)
+    if run.kind in (kind.module, kind.tool_module):
         effective = settings.effective(run, inherited={}, option_defaults=lambda *network: {})
         names = settings.naming(run)
     else:
@@ -254,15 +253,9 @@ def _take_inherited_settings(code: dict[str, dict[str, str]]) -> dict[str, Any]:
     inherited: dict[str, Any] = {}
     if text := code.get("networks", {}).pop(settings.METHODS, None):
         inherited |= json.loads(text)
-    # Release 0.8 wrote a digest of the recipe instead, which stays a part of the code.
-    if code.get("profiles", {}).get(settings.METHODS, "").startswith("{"):
-        inherited["training"] = json.loads(code["profiles"].pop(settings.METHODS))
+    if text := code.get("profiles", {}).pop(settings.INHERITED_TRAINING, None):
+        inherited["training"] = json.loads(text)
     return inherited
-
-
-def _hr_of(run: Run) -> str:
-    """The hash of the store of HR clips that a run reads."""
-    return next(md5 for path, md5 in run.deps.items() if folder_of(path) == "data/hr")
 
 
 def _read_by(run: Run, content: Content) -> Content:

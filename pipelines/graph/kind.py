@@ -2,6 +2,10 @@
 
 Paths, keys of params and commands are templates in DVC's syntax. `${key}` is the part of a stage's
 name after `@`, and `${item.x}` is the value `x` of its entry.
+
+In dvc.yaml, all stages of a kind have the same number of dependencies. An input or param that only
+some of them have therefore gets a *slot*: a value of the entry that holds its whole path or key. A
+stage that lacks it repeats another dependency there, which has no effect.
 """
 
 from __future__ import annotations
@@ -20,8 +24,11 @@ from pipelines.graph.sizes import CorpusSize, StoreSize
 from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
 from pipelines.params import OwnMetric, Params, Schedule, Split
+from pipelines.support import layout
 
 T = TypeVar("T")
+
+_VALUE = re.compile(r"\$\{item\.(\w+)\}")
 
 
 class Entry(NamedTuple):
@@ -51,35 +58,52 @@ class Read(Enum):
     """The tensors of a saved network, whatever its name and notes."""
     NETWORK = auto()
     """The tensors of a saved network, and the code and settings with which it restores."""
-    GUIDE = auto()
-    """The clips of the priors that a guide names, and its prompt."""
+    PRIORS = auto()
+    """The clips of all its priors, in the order of its option `--priors`."""
 
 
 @dataclass(frozen=True)
-class Input:
+class Located:
+    """A file or folder whose `path` is a template."""
+
+    path: str
+
+    def at(self, key: str = "", /, **item: object) -> str:
+        """The path for the stage with this key and these values."""
+        return fill(self.path, key, item)
+
+
+def fill(template: str, key: str, item: Mapping[str, object]) -> str:
+    """Replace `${key}` and each `${item.x}` in a template, as DVC does."""
+    return _VALUE.sub(lambda found: str(item[found[1]]), template.replace("${key}", key))
+
+
+@dataclass(frozen=True)
+class Input(Located):
     """A file or folder that a stage depends on.
 
     Attributes:
         role: its name in a key, if that is neither its folder (for clips and weights) nor its path.
             Of several inputs in one folder, each has the role of the `item` value that names it.
-        resembles: a template that tells its paths from those of the other inputs, if `path` cannot.
+        slot: the name of its slot, if it is optional. Inputs that exclude each other can share one.
+        most: how many paths its slot holds. Above one, the entry gives a list.
         comment: for dvc.yaml.
     """
 
-    path: str
     read: Read = Read.BYTES
     role: str | None = None
-    resembles: str | None = None
+    slot: str | None = None
+    most: int = 1
     comment: str | None = None
 
 
 def code(fingerprint: str, comment: str | None = None) -> Input:
     """The input that stands for some code, such as `networks/${item.method}`."""
-    return Input(f"data/code/{fingerprint}.json", comment=comment)
+    return Input(f"{layout.CODE}/{fingerprint}.json", comment=comment)
 
 
 @dataclass(frozen=True)
-class Output:
+class Output(Located):
     """A file or folder that a stage writes.
 
     Attributes:
@@ -88,7 +112,6 @@ class Output:
         comment: for dvc.yaml.
     """
 
-    path: str
     persists: bool = False
     is_cached: bool = True
     comment: str | None = None
@@ -103,6 +126,7 @@ class Param:
         schema: its type. A value that the schema has as a default does not count.
         ignored: its keys that cannot change the result, or that only name inputs.
         reduce: returns the settings that count, given the value and the run.
+        slot: as for an `Input`.
         comment: for dvc.yaml.
     """
 
@@ -111,12 +135,17 @@ class Param:
     schema: Any = None
     ignored: tuple[str, ...] = ()
     reduce: Callable[[Any, Run], Mapping[str, Any]] | None = None
+    slot: str | None = None
     comment: str | None = None
 
+    def at(self, key: str = "", /, **item: object) -> str:
+        """Its dotted key for the stage with this key and these values."""
+        return fill(self.key or "", key, item)
 
-def naming(key: str) -> Param:
+
+def naming(key: str, slot: str | None = None) -> Param:
     """A param that only names or selects inputs. A key has their contents instead of the names."""
-    return Param(key, reduce=lambda value, run: {})
+    return Param(key, reduce=lambda value, run: {}, slot=slot)
 
 
 class Unit(Enum):
@@ -173,10 +202,6 @@ class UsersCode:
     settings: str | None = None
 
 
-def _single(study: Study) -> Iterable[Entry]:
-    return [Entry("")]
-
-
 @dataclass(frozen=True, kw_only=True)
 class StageKind:
     """A kind of stage, such as `degrade`. Its stages are named `<name>@<key>`."""
@@ -187,19 +212,21 @@ class StageKind:
     description: str
     module: str
     """The module below `stages` that does the work."""
+    tool_module: str | None = None
+    """The module that does it for another tool. Each entry then names its `module`."""
     arguments: str = ""
-    """The rest of its command."""
+    """The options that every command has. The values that vary are the parts of the key, in order."""
     comment: str | None = None
     """A paragraph above it in dvc.yaml."""
 
-    over: str | None = None
-    """The map that DVC iterates over: a key of params.yaml, or `graph.<name>` of cells.json, which
-    is written from `entries`. None for a single stage."""
-    entries: Callable[[Study], Iterable[Entry]] = _single
+    entries: Callable[[Study], Iterable[Entry]] | None = None
+    """Lists its stages, which are written to cells.json. None for a single stage."""
 
     params: tuple[Param, ...] = ()
     options: tuple[str, ...] = ()
-    """The options of its command that change its result."""
+    """The further options of its command that change its result. An entry has them in `options`."""
+    selectors: tuple[str, ...] = ()
+    """Like `options`, for those that only select inputs."""
     inputs: tuple[Input, ...] = ()
     """Its data, and the code that depends on its entry, such as a network's."""
     fingerprint: str | None = ""
@@ -207,7 +234,7 @@ class StageKind:
     users_code: Callable[[Params], Mapping[str, UsersCode]] | None = None
     """Returns the user's code in each of its fingerprints `<module>@<name>`, by that name."""
     leaves_out: Mapping[str, str] = field(default_factory=dict)
-    """The modules that it imports but that stay out of its fingerprint, each with the reason."""
+    """The modules that `module` imports but that stay out of its fingerprint, each with the reason."""
     writes_prose: bool = False
     """Whether its result is text, so that the wording in its code is a part of its fingerprint."""
     outputs: tuple[Output, ...] = ()
@@ -234,9 +261,36 @@ class StageKind:
         """The name of one of its stages, such as `degrade@reds-bi_x4` for two keys."""
         return f"{self.name}@{'-'.join(keys)}" if any(keys) else self.name
 
+    def list_entries(self, study: Study) -> Iterable[Entry]:
+        """Its stages in a study."""
+        return self.entries(study) if self.entries else [Entry("")]
+
+    @property
+    def own_code(self) -> Input | None:
+        """The fingerprint of the code that it runs, if it has one."""
+        if self.fingerprint is None:
+            return None
+        return code(f"stages/{self.fingerprint or self.module}")
+
+    def item(self, entry: Entry) -> dict[str, Any]:
+        """The values of an entry as dvc.yaml reads them, with every slot filled."""
+        item = dict(entry.values)
+        for param in self.params:
+            if param.slot and not item[param.slot]:
+                item[param.slot] = self.params[0].at(entry.key, **entry.values)
+        for each in self.inputs:
+            if each.slot and self.own_code:
+                repeated = self.own_code.at(entry.key, **entry.values)
+                given = entry.values[each.slot]
+                if each.most > 1:
+                    item[each.slot] = [*given, *[repeated] * (each.most - len(given))]
+                else:
+                    item[each.slot] = given or repeated
+        return item
+
     def input_at(self, path: str, run: Run) -> Input:
         """The declaration of a run's input. All bytes count of one that is not declared."""
-        fitting = _closest(path, self.inputs, lambda each: each.resembles or each.path)
+        fitting = _closest(path, self.inputs, lambda each: each.path)
         if len(fitting) > 1 and fitting[0].role:
             (entry,) = run.params["params.yaml"].values()
             fitting = [each for each in fitting if path.endswith(f"/{entry[each.role]}")]

@@ -6,7 +6,6 @@ import importlib
 import pkgutil
 from dataclasses import replace
 from functools import cache
-from itertools import chain
 
 from pipelines.graph import kinds
 from pipelines.graph.kind import Entry, Role, StageKind, Unit
@@ -32,19 +31,18 @@ def all_kinds() -> dict[str, StageKind]:
 
 def kind_of(stage: str) -> StageKind:
     """The declaration of a stage such as `train@tiny`. That of a user's own stage is empty."""
-    return all_kinds().get(StageName(stage).group, _OF_A_USER)
+    return all_kinds().get(StageName(stage).kind, _OF_A_USER)
 
 
 @cache
 def kind_of_module(module: str) -> StageKind:
-    """The declaration of the stages that run a module of `stages`, or else an empty one.
-
-    If several kinds run the module, as `guide` and `guide_baseline` do, it has the params of all.
-    """
-    running = [kind for kind in all_kinds().values() if kind.module == module]
-    if not running:
-        return _OF_A_USER
-    return replace(running[0], params=tuple(chain.from_iterable(kind.params for kind in running)))
+    """The declaration of the stages that run a module of `stages`, or else an empty one."""
+    for kind in all_kinds().values():
+        if module == kind.module:
+            return kind
+        if module == kind.tool_module:
+            return replace(kind, module=module, leaves_out={}, users_code=None)
+    return _OF_A_USER
 
 
 def kind_of_run(run: Run) -> StageKind:
@@ -74,7 +72,7 @@ def stages(study: Study) -> dict[str, Entry]:
     """Every stage of a study by its name, in the order of dvc.yaml."""
     found = {}
     for kind in all_kinds().values():
-        for entry in kind.entries(study):
+        for entry in kind.list_entries(study):
             found[kind.stage(entry.key)] = entry
     return found
 

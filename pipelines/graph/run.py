@@ -8,13 +8,15 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-CODE = Path("data/code")
+from pipelines.support import layout
+
+CODE = Path(layout.CODE)
 """The folder with the fingerprints, through which DVC sees code."""
 
 OWN_METRIC = "metrics."
 """The prefix of a workspace's own metric among the entries of a fingerprint."""
 
-STAGE_CODE = "data/code/stages/"
+STAGE_CODE = f"{layout.CODE}/stages/"
 """The folder with the fingerprint of each stage's code."""
 
 FOREIGN = "foreign"
@@ -26,7 +28,7 @@ class Run:
     """What a stage read and wrote.
 
     Attributes:
-        command: its command line. It is empty for the stage that is running in this process.
+        command: its command line.
         params: the values that it depends on as they are written, by file and dotted key.
         deps: the hash of each other dependency, by its path in the workspace.
         outs: the hash of each output, by its path. The hashes are empty until it has run.
@@ -68,6 +70,11 @@ class Run:
             return None
         return words[words.index(f"--{name}") + 1]
 
+    def listed(self, name: str) -> list[str]:
+        """The values of an option that has several, as in `--priors sam,raft`."""
+        option = self.option(name)
+        return option.split(",") if option else []
+
     def output(self, folder: str | None = None) -> str:
         """The hash of the output below `folder`, such as `data/hr`; "" if there is none.
 
@@ -99,4 +106,4 @@ def folder_of(path: str) -> str:
     For example, `data/lr/holidays/bi_x4` gives `data/lr`, and `splits/reds.json` gives `splits`.
     """
     parts = path.split("/")
-    return "/".join(parts[:2]) if parts[0] == "data" else parts[0]
+    return "/".join(parts[:2]) if parts[0] == layout.DATA else parts[0]

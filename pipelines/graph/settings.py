@@ -25,6 +25,8 @@ OptionDefaults = Callable[[str, str | None], Mapping[str, object]]
 """Returns the default options of a method, given its name and any `class` of its profile."""
 
 METHODS = params.FILES["methods"].as_posix()
+INHERITED_TRAINING = f"the training in {METHODS}"
+"""The entry of a profile's fingerprint that has its complete recipe."""
 _DEGRADATIONS = params.FILES["recipes"].as_posix()
 
 _SAME_AS_UNSET = {

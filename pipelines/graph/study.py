@@ -8,9 +8,9 @@ from functools import cached_property
 from pathlib import Path
 
 from pipelines.graph.stage_name import StageName
-from pipelines.params import RENDERED, Baseline, Embedded, Experiment, FramesPrior, Params, Split
+from pipelines.params import RENDERED, Embedded, FramesPrior, Params, Split
 from pipelines.params.cells import Selection, prior_stages, select
-from pipelines.params.priors import MAX_PRIORS, NO_PRIOR
+from pipelines.support import layout
 
 
 @dataclass(frozen=True)
@@ -43,20 +43,20 @@ class Study:
         Each comes with the only split that it has to make, or None for all clips.
         """
         named = [(StageName(stage), split) for stage, split in self.selection.stores.items()]
-        return [(stage, split) for stage, split in named if stage.group == kind]
+        return [(stage, split) for stage, split in named if stage.kind == kind]
 
-    def prior_folders(self, method: Experiment | Baseline) -> list[str]:
-        """The `MAX_PRIORS` folders below `data/priors` that a method's guide depends on.
-
-        A prior that no stage computes is left out, as when none of the method's pairs has LR clips.
-        """
-        names = [name for name in method.prior_names if name in self._computed] or [NO_PRIOR]
-        # A stage has a fixed number of dependencies, and repeating one changes nothing.
-        return names + names[:1] * (MAX_PRIORS - len(names))
+    def priors_on(self, method: str, corpus: str, degradation: str) -> list[str]:
+        """The names of the priors that a method gets on a pair; none if one cannot exist there."""
+        names = self.loaded.priors_for(method)
+        for name in names:
+            is_rendered = name == degradation == RENDERED
+            if not is_rendered and (name, corpus, degradation) not in self._computed:
+                return []
+        return names
 
     @cached_property
-    def _computed(self) -> set[str]:
-        return {RENDERED, *(each.prior for each in self.priors.values())}
+    def _computed(self) -> set[tuple[str, str, str | None]]:
+        return {(each.prior, each.corpus, each.degradation) for each in self.priors.values()}
 
     def footage(self, corpus: str) -> str:
         """The path on which the stages depend that read a corpus's footage."""
@@ -76,7 +76,7 @@ def local_footage(loaded: Params) -> dict[str, str]:
 
 def checksum_file(corpus: str) -> Path:
     """The path of the file in a workspace that has the checksum of a corpus's footage."""
-    return Path("data", "sources", f"{corpus}.json")
+    return Path(layout.SOURCES, f"{corpus}.json")
 
 
 def split_option(split: Split | None) -> str:

@@ -118,6 +118,10 @@ run here, and paths of weights in params.yaml are relative to it; a Ray worker g
 Other code takes the workspace as an argument, or from `workspace`."""
 
 
+PROMPTED = ("star",)
+"""The networks that take text. Asking their classes would import torch in every `dvc` command."""
+
+
 class Params(Strict):
     """The validated content of params.yaml and of the recipe files next to it (`FILES`)."""
 
@@ -250,23 +254,16 @@ class Params(Strict):
             metrics=[entry.metric],
         )
 
-    def stage(self, group: str, method: str, *keys: str) -> str:
-        """Return the name of the DVC stage that restores, scores or measures a method.
+    def prompt_for(self, method: str, corpus: str) -> str:
+        """The prompt that a method gets on a corpus; empty if it takes no text, or there is none."""
+        return (self._takes_text(method) and self.corpora[corpus].prompt) or ""
 
-        For example, `stage("score", "tiny", "vid4", "bi_x4")` is `score@tiny-vid4-bi_x4`. For a
-        baseline it begins with `score_baseline@`, and for an external method with
-        `score_external@`.
+    def reads_captions(self, method: str, corpus: str) -> bool:
+        """Whether a method takes text, and the clips of a corpus may have captions."""
+        return self._takes_text(method) and self.corpora[corpus].may_have_captions
 
-        Args:
-            group: `restore`, `score` or `measure`.
-            method: the name of an experiment, a baseline or an external method.
-            keys: the corpus, followed by the degradation unless the group is `measure`.
-        """
-        if method in self.baselines:
-            group += "_baseline"
-        elif method in self.externals:
-            group += "_external"
-        return f"{group}@{'-'.join((method, *keys))}"
+    def _takes_text(self, method: str) -> bool:
+        return method not in self.externals and self.networks_tested[method].method in PROMPTED
 
 
 def find() -> Path:

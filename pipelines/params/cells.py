@@ -21,7 +21,7 @@ from pipelines.params import (
     Unpaired,
     splits,
 )
-from pipelines.params.references import IN_STEP, has_lr_clips, why_not_given
+from pipelines.params.references import has_lr_clips, why_not_given
 
 Pair = tuple[str, str]
 Cell = tuple[str, str, str]
@@ -42,13 +42,13 @@ class Selection:
     measured: list[Pair]
     stores: dict[str, Split | None]
 
-    def stages(self, loaded: Params) -> set[str]:
+    def stages(self) -> set[str]:
         """The names of all these stages."""
         names = set(self.stores)
         for cell in self.cells:
-            names.update(_of_cell(loaded, cell))
+            names.update(_of_cell(cell))
         for method, corpus in self.measured:
-            names.add(loaded.stage("measure", method, corpus))
+            names.add(f"measure@{method}-{corpus}")
         return names
 
 
@@ -69,13 +69,13 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
     cells = []
     for cell in product(loaded.tested, loaded.tests.corpora, loaded.tests.degradations):
         is_wanted = cell in named or cell[0] not in restricted
-        if is_wanted or any(stage in targets for stage in _of_cell(loaded, cell)):
+        if is_wanted or any(stage in targets for stage in _of_cell(cell)):
             cells.append(cell)
     tested = {cell[:2] for cell in cells}
     measured = [
         each
         for each in product(loaded.tested, loaded.tests.corpora)
-        if each in tested or each[0] not in restricted or loaded.stage("measure", *each) in targets
+        if each in tested or each[0] not in restricted or f"measure@{'-'.join(each)}" in targets
     ]
     return Selection(cells, measured, _stores(loaded, cells, targets))
 
@@ -86,7 +86,7 @@ def possible_stores(loaded: Params) -> dict[str, str]:
     This includes the stages whose output nothing reads; `select` chooses among them.
     """
     corpora = {}
-    for corpus, degradation in product(loaded.corpora, (GIVEN, IN_STEP, *loaded.degradations)):
+    for corpus, degradation in product(loaded.corpora, (GIVEN, *loaded.degradations)):
         corpora[_lr_stage(corpus, degradation)] = corpus
     for stage, entry in prior_stages(loaded).items():
         corpora[stage] = entry.corpus
@@ -139,26 +139,29 @@ def own_prior_stages(loaded: Params) -> dict[str, FramesPrior]:
     return stages
 
 
-def _of_cell(loaded: Params, cell: Cell) -> tuple[str, str]:
+def _of_cell(cell: Cell) -> tuple[str, str]:
     """The names of a cell's stages `restore` and `score`."""
-    return loaded.stage("restore", *cell), loaded.stage("score", *cell)
+    key = "-".join(cell)
+    return f"restore@{key}", f"score@{key}"
 
 
 def _lr_stage(corpus: str, degradation: str) -> str:
     """The name of the stage that provides a corpus's LR clips under a degradation."""
-    if degradation in (GIVEN, IN_STEP):
+    if degradation == GIVEN:
         return f"{degradation}@{corpus}"
     return f"degrade@{corpus}-{degradation}"
 
 
 def _readers(loaded: Params, cells: list[Cell]) -> Iterator[tuple[str, Pair, bool]]:
-    """Yield (method, pair, whether all splits are needed) for each cell and each experiment.
+    """Yield (method, pair, whether all splits are needed) for each cell, latents and experiment.
 
     A cell reads only the tested split. A training gets all splits, so that its inputs stay the same
     when another split is tested.
     """
     for method, corpus, degradation in cells:
         yield method, (corpus, degradation), False
+    for latents in loaded.latents.values():
+        yield latents.start, (latents.corpus, latents.degradation), True
     initial = {each.start for each in loaded.experiments.values()}
     initial.update(each.start for each in loaded.latents.values())
     for join in loaded.joins.values():

@@ -25,7 +25,7 @@ NO_PRIOR = "none"
 """The prior of methods that use none."""
 
 MAX_PRIORS = 4
-"""The most priors of one method. The stage `guide` of dvc.yaml has a dependency for each."""
+"""The most priors of one method. dvc.yaml has a dependency for each."""
 
 
 def _check_priors(names: list[str]) -> list[str]:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 from pipelines.params import RENDERED, FlowModel, GivenPrior, MaskModel, Params
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 _OF_FLOW = {"flow", "occlusion", "motion"}
@@ -20,6 +22,20 @@ def of_method(loaded: Params, method: str, keywords: Sequence[str]) -> dict[str,
     except VSRError as error:
         section = "experiments" if method in loaded.experiments else "baselines"
         raise VSRError(f"params.yaml: {section}.{method}: {error}") from error
+
+
+def stores(
+    root: Path, loaded: Params, method: str, frames: str, keywords: Sequence[str]
+) -> dict[str, Path]:
+    """Map each keyword of a method's network to the store of its prior. Raises like `of_method`.
+
+    Args:
+        root: the workspace.
+        frames: the LR clips, as `lr/<corpus>/<degradation>`.
+        keywords: the network's `priors`.
+    """
+    assigned = of_method(loaded, method, keywords)
+    return {keyword: root / layout.PRIORS / name / frames for keyword, name in assigned.items()}
 
 
 def assign(

@@ -9,7 +9,7 @@ from pathlib import Path
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
-RELEASE = "0.10"
+RELEASE = "0.11"
 """This release. dvc.yaml passes it to the stage `code`, so that dvc.lock records it too."""
 
 CODE = Path(__file__).resolve().parents[2]
@@ -60,7 +60,7 @@ def workspace_here() -> Path | None:
             continue
         stages = graph.read_bytes()
         if (
-            b"-m stages.scratch" in stages
+            b"-m stages.degrade" in stages
             or b"cmd:" not in stages
             or (folder / "recipes" / "degradations.yaml").is_file()
         ):

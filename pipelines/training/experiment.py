@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -11,16 +10,16 @@ from typing import cast
 
 from models import Network
 from models.common.registry import is_foreign
-from models.diffusion.prompted import Prompted
 from pipelines import networks
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.params import Experiment, Params, Profile, Training
 from pipelines.params.augmentation import Flip
 from pipelines.params.methods import published_profile
 from pipelines.params.own_code import OwnCode, entries_in
-from pipelines.params.references import IN_STEP
-from pipelines.priors import guides
+from pipelines.params.references import IN_STEP, SCRATCH
+from pipelines.priors import assignment
 from pipelines.restoring.prompts import tell
+from pipelines.support import layout
 from pipelines.support.console.notes import show
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
@@ -46,12 +45,12 @@ class Setup:
     Args:
         loaded: the contents of params.yaml.
         name: the experiment's key under `experiments`.
-        data: the workspace's folder `data`.
+        root: the workspace.
     """
 
     loaded: Params
     name: str
-    data: Path
+    root: Path
 
     @property
     def entry(self) -> Experiment:
@@ -64,9 +63,11 @@ class Setup:
         return self.loaded.methods[self.entry.method][self.entry.profile]
 
     @property
-    def start(self) -> Path:
-        """The folder of the initial checkpoint."""
-        return self.data / "trained" / self.entry.start
+    def start(self) -> Path | None:
+        """The folder of the initial checkpoint; None for a training from scratch."""
+        return (
+            None if self.entry.start == SCRATCH else self.root / layout.TRAINED / self.entry.start
+        )
 
     @property
     def frames(self) -> str:
@@ -83,9 +84,7 @@ class Setup:
         Raises:
             VSRError: the experiment's priors are not those that the network reads.
         """
-        return guides.stores_by_keyword(
-            self.data, self.loaded, self.name, self.frames, network.priors
-        )
+        return assignment.stores(self.root, self.loaded, self.name, self.frames, network.priors)
 
     def network(self) -> Network:
         """Create the network, with the layers and frozen parts of its initial checkpoint."""
@@ -141,11 +140,11 @@ class Setup:
         }
         lr = None
         if entry.degradation != IN_STEP:
-            lr = self.data / self.frames
+            lr = self.root / layout.DATA / self.frames
             record["degradation"] = entry.degradation
         elif scales := training.scales:
             record["trained_on"] = f"{entry.corpus}/any scale ({scales.low:g} to {scales.high:g})"
-        inputs = self.data / "hr" / entry.corpus, lr, self.start, self._priors(network), cuts
+        inputs = self.root / layout.HR / entry.corpus, lr, self.start, self._priors(network), cuts
         build = partial(
             restoration_task,
             entry.method,
@@ -154,15 +153,12 @@ class Setup:
             *inputs,
             strict=self._is_strict,
         )
-        if isinstance(network, Prompted):
-            file = self.data / "guides" / self.name / entry.corpus / f"{entry.degradation}.json"
-            guide = json.loads(files.head(file, -1))
-            if prompt := guide.get("prompt"):
-                build, record["prompt"] = partial(_with_prompt, build, prompt), prompt
-            if guide.get("captions"):
-                hr = self.data / "hr" / entry.corpus
-                build = partial(_with_captions, build, hr, prompt or "")
-                record["notes"] += captions.notes(hr)
+        if prompt := self.loaded.prompt_for(self.name, entry.corpus):
+            build, record["prompt"] = partial(_with_prompt, build, prompt), prompt
+        if self.loaded.reads_captions(self.name, entry.corpus):
+            hr = self.root / layout.HR / entry.corpus
+            build = partial(_with_captions, build, hr, prompt)
+            record["notes"] += captions.notes(hr)
         return build, record
 
     def turning_flips(self, training: Training) -> set[Flip]:
@@ -176,7 +172,10 @@ class Setup:
         steps = self.loaded.recipes.get(self.entry.degradation)
         turning = symmetry.turning_steps(steps or [])
         if steps is None or any(entries_in(steps)):
-            hr, lr = Store(self.data / "hr" / self.entry.corpus), Store(self.data / self.frames)
+            hr, lr = (
+                Store(self.root / layout.HR / self.entry.corpus),
+                Store(self.root / layout.DATA / self.frames),
+            )
             turning |= symmetry.turning_measured(hr, lr)
         return turning
 
@@ -188,8 +187,8 @@ class Setup:
         """
         tested = [(corpus, test.split) for corpus, test in self.loaded.tests.corpora.items()]
         for corpus, split in (self.entry.corpus, "validation"), *tested:
-            if files.local(self.data / "hr" / corpus / MANIFEST).is_file():
-                for clip in Store(self.data / "hr" / corpus).clips.values():
+            if files.local(self.root / layout.HR / corpus / MANIFEST).is_file():
+                for clip in Store(self.root / layout.HR / corpus).clips.values():
                     if (hr := clip.attributes).split == split:
                         yield clip.frames, int(hr.height / scale), int(hr.width / scale)
 
@@ -209,6 +208,7 @@ class Setup:
                 f"params.yaml: experiments.{self.name} is not trained, and its start {entry.start} "
                 f"has no {beginning.missing[0]}: choose another start, or a profile with a `training`."
             )
+        assert self.start  # params.yaml refuses an untrained experiment without one
         source = saved_network.read(self.start)
         inherited = {
             key: value
@@ -230,7 +230,7 @@ class Setup:
             **cast(Record, {key: value for key, value in source.items() if key in _OF_TRAINING}),
             "params": inherited | saved_network.flat(settings),
         }
-        saved_network.write(self.data / "trained" / self.name, network, record)
+        saved_network.write(self.root / layout.TRAINED / self.name, network, record)
 
 
 def _with_prompt(build: Callable[[], Restoration], prompt: str) -> Restoration:

@@ -109,7 +109,7 @@ class Record(TypedDict, total=False):
     sha256: str
     version: int
     parts: list[Record]
-    """The records of the networks in a join, each with its `file`; empty for `scratch`.
+    """The records of the networks in a join, each with its `file`.
 
     A record with `parts` lacks most of the fields above.
     """
@@ -219,7 +219,7 @@ def adaptation(record: Record) -> params.Adaptation | None:
 
 
 def origins(folder: Path) -> list[Origin]:
-    """Return the initial checkpoints in a folder: one, two for a join, or none for `scratch`.
+    """Return the initial checkpoints in a folder: one, or two for a join.
 
     Raises:
         VSRError: as `read`.

@@ -132,8 +132,7 @@ def _initialise(
             initialise_near_base(created)
     if start is not None:
         begin_with(created, start, strict)
-        if saved_network.origins(start):
-            notes = []  # the note of `begin_with` says where the weights come from
+        notes = []  # the note of `begin_with` says where the weights come from
     lacking = [name for name, part in created.frozen.items() if part.source is None]
     if lacking:
         raise VSRError(

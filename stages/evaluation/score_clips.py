@@ -12,7 +12,6 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from pipelines import params
 from pipelines.clips import video
 from pipelines.clips.store import Store
 from pipelines.evaluation import flat_frames, metrics, protocols, results, versions
@@ -26,6 +25,9 @@ from pipelines.evaluation.scoring_plan import (
     make_plan,
     sample_files,
 )
+from pipelines.graph.kinds.restore import RESTORE
+from pipelines.graph.kinds.score import RESTORED
+from pipelines.graph.kinds.shared import HR_CLIPS, LR_CLIPS
 from pipelines.runtime import placement, workers
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
@@ -37,27 +39,27 @@ from pipelines.runtime.tracking.ahead import Call
 from pipelines.support.console import status
 from pipelines.support.disk.atomic import file_name
 from pipelines.support.errors import VSRError
-from stages.common import ROOT, begin, data, end
+from stages.common import ROOT, Job, begin, end
 
 
-def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
-    """Score the method `name` on one test pair, write the result and log it to MLflow.
+def score_and_log(job: Job, log: Call) -> None:
+    """Score a method on one test pair, write the result and log it to MLflow.
 
     `log` is called with a function that uses MLflow, followed by its arguments. It runs that
     function, possibly in another process that has already imported MLflow; see `importing_ahead`.
     """
-    stage, loaded = begin(params.load().stage("score", name, corpus, degradation))
-    label = f"score {name} {corpus} {degradation}"
-    test = params.entry("tested corpus", loaded.tests.corpora, corpus)
+    stage, loaded, label = begin(job), job.loaded, job.label
+    _, corpus, _ = job.keys
+    test = loaded.tests.corpora[corpus]
     test_protocols = [protocols.get(protocol) for protocol in test.protocols]
     protocols.check_mirrored(test_protocols, test.passes.mirrored, f"tests.corpora.{corpus}")
 
-    restored = Store(data("restored", name, corpus, degradation))
+    restored = Store(job.path(RESTORED))
     if results.DEFERRED in restored.about:
-        restored = _restore_now(stage, Restored.model_validate(restored.about), test.passes)
+        restored = _restore_now(job, stage, Restored.model_validate(restored.about))
     about = Restored.model_validate(restored.about)
-    hr = Store(data("hr", corpus))
-    lr = Store(data("lr", corpus, degradation))
+    hr = Store(job.path(HR_CLIPS))
+    lr = Store(job.path(LR_CLIPS))
     plan = make_plan(corpus, test, restored, hr, lr, data_checks.motions(ROOT, loaded, corpus))
     # Fail now: an error of the thread that encodes the videos would only show after scoring.
     video.check_encoder("libx264")
@@ -70,7 +72,7 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     result = build_result(plan, about, scored, stage.inputs, devices_used.of(stage.work))
     for mixture in versions.mixed_metrics([result]):
         print(f"{label}: {mixture}; `dvc repro -sf {stage.name}` computes all anew")
-    out = ROOT / "results" / name / corpus / degradation
+    out = job.output
     verify(stage)
     results.write(out, result, frame_values(scored), sample_files(plan, scored, known))
     _show_result(plan, result, label)
@@ -78,7 +80,7 @@ def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
     end(stage)
 
 
-def _restore_now(stage: Stage, about: Restored, passes: params.Passes) -> Store:
+def _restore_now(job: Job, stage: Stage, about: Restored) -> Store:
     """Restore the clips of a test with `keep_frames: false`, and return their store.
 
     For such a test, the stage `restore` writes no frames. Here they go into the work folder of
@@ -94,7 +96,7 @@ def _restore_now(stage: Stage, about: Restored, passes: params.Passes) -> Store:
             flush=True,
         )
         work.mkdir(exist_ok=True)
-        restore_clips(about, passes, stage, work, out)
+        restore_clips(Job(RESTORE, job.keys), about, stage, work, out)
         shutil.rmtree(work)
     return Store(out)
 

@@ -5,39 +5,39 @@ Nothing else should run on the machine meanwhile.
 
 from __future__ import annotations
 
-from argparse import Namespace
-
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.evaluation import results
 from pipelines.evaluation.results import MEASURED, Timing
+from pipelines.graph.kinds.measure import MEASURE
+from pipelines.graph.kinds.shared import HR_CLIPS
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.machine.cpu import usable_cores
-from stages.common import ROOT, begin, data, end, main
-from stages.externals import tools as shared
+from stages.common import Job, begin, end, main
+from stages.externals import shared
 
 SCALE = 4
 """The upscaling factor at which commands are timed, the same as for any-scale networks."""
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Time the method's command and write `results/<method>/<corpus>/_measured`.
 
     The output has no timing if the method has no command, or is tested only on another corpus.
     """
-    name, corpus = arguments.method, arguments.corpus
-    stage, loaded = begin(params.load().stage("measure", name, corpus))
-    external = params.entry("external method", loaded.externals, name)
-    split = params.entry("tested corpus", loaded.tests.corpora, corpus).split
+    name, corpus = job.keys
+    stage, loaded = begin(job), job.loaded
+    external = loaded.externals[name]
+    split = loaded.tests.corpora[corpus].split
     earlier.supersede_if_forced(stage)
     timing = (
-        _time_command(name, external, corpus, split, stage)
+        _time_command(job, external, split, stage)
         if external.command and external.corpus in (None, corpus)
         else None
     )
     verify(stage)
-    results.write_measured(ROOT / "results" / name / corpus / MEASURED, None, timing)
+    results.write_measured(job.output, None, timing)
     if timing:
         print(
             f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame ({timing.place})"
@@ -55,9 +55,7 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
-def _time_command(
-    name: str, external: params.External, corpus: str, split: str, stage: Stage
-) -> Timing:
+def _time_command(job: Job, external: params.External, split: str, stage: Stage) -> Timing:
     """Time one run of the command on the first clip of the split, from launch to exit.
 
     The delay assumes that the tool restores no frame before it has received the whole clip.
@@ -68,7 +66,8 @@ def _time_command(
         of_corpus,
     )
 
-    store = Store(data("hr", corpus))
+    name, corpus = job.keys
+    store = Store(job.path(HR_CLIPS))
     first_clip = store.split(split)[0]
     clip = of_corpus(store, first_clip, SCALE, first_clip.attributes.fps, FRAMES["cpu"])
     log = shared.log(name, corpus, MEASURED)
@@ -95,4 +94,4 @@ def _time_command(
 
 
 if __name__ == "__main__":
-    main(run, "method", "corpus", about="Time the command of an external method.")
+    main(MEASURE, run)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
@@ -18,6 +17,8 @@ from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble, finished
 from pipelines.evaluation import misalignment, results, shifts
 from pipelines.evaluation.results import Restored
+from pipelines.graph.kinds.restore import RESTORE
+from pipelines.graph.kinds.shared import HR_CLIPS, LR_CLIPS
 from pipelines.restoring.external import checksums, conformance, lossy_codecs
 from pipelines.restoring.external.folder import Results
 from pipelines.runtime import workers
@@ -25,8 +26,8 @@ from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError, unknown
-from stages.common import ROOT, begin, data, end, main
-from stages.externals import tools as shared
+from stages.common import ROOT, Job, begin, end, main
+from stages.externals import shared
 
 log = logging.getLogger("stages.externals.restore")
 
@@ -34,20 +35,20 @@ Made = Callable[[Clip], tuple[Footage, str]]
 """A function that returns a tool's output for an LR clip, and its name in error messages."""
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Store an external method's frames in `data/restored/<method>/<corpus>/<degradation>`.
 
     The store has the same format as that of the stage `restore`.
     """
-    name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
-    stage, loaded = begin(params.load().stage("restore", name, corpus, degradation))
-    external = params.entry("external method", loaded.externals, name)
-    split = params.entry("tested corpus", loaded.tests.corpora, corpus).split
-    hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
+    name, corpus, degradation = job.keys
+    stage, loaded = begin(job), job.loaded
+    external = loaded.externals[name]
+    split = loaded.tests.corpora[corpus].split
+    hr, lr = Store(job.path(HR_CLIPS)), Store(job.path(LR_CLIPS))
     clips = lr.split(split) if lr.clips else []
     reason = fit.untestable(hr, lr, degradation) or _not_applicable(external, corpus, degradation)
     work = stage.work / "restored"
-    label = f"restore {name} {corpus} {degradation}"
+    label = job.label
     restored_clips: list[Clip] = []
     reused: dict[str, Span] = {}
     guesses: list[str] = []
@@ -92,8 +93,7 @@ def run(arguments: Namespace) -> None:
     )
     verify(stage)
     names = [] if reason else [clip.name for clip in clips]
-    out = data("restored", name, corpus, degradation)
-    assemble(work, names, out, about.model_dump(mode="json"), reused=reused)
+    assemble(work, names, job.output, about.model_dump(mode="json"), reused=reused)
     end(stage)
 
 
@@ -281,10 +281,4 @@ def _size(lr: Clip) -> fit.Size:
 
 
 if __name__ == "__main__":
-    main(
-        run,
-        "method",
-        "corpus",
-        "degradation",
-        about="Take the results of an external method on a test pair.",
-    )
+    main(RESTORE, run)

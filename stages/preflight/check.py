@@ -6,28 +6,27 @@ An example is weights that cannot be downloaded.
 from __future__ import annotations
 
 import logging
-from argparse import Namespace
 
-from pipelines import params
 from pipelines.clips.datasets import locations
 from pipelines.evaluation import protocols
+from pipelines.graph.kinds.preflight import CHECK
 from pipelines.params import controls
 from pipelines.params.cells import listed_prior_stages
 from pipelines.runtime.dvc import cells_file
 from pipelines.runtime.scheduler import data_checks, readiness, traits, unscored
 from pipelines.runtime.storage import space
-from stages.common import ROOT, main
+from stages.common import ROOT, Job, main
 
 log = logging.getLogger("stages.preflight.check")
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Check params.yaml, link the data sets that it names and download the weights it needs.
 
     For each claim, it prints the settings in which the experiments differ from their controls, so
     that an unintended difference shows before training. The stage writes no output file.
     """
-    loaded = params.load()
+    loaded = job.loaded
     protocols.check(loaded)
     for key, claim in loaded.claims.items():
         lines = controls.differences(loaded, claim) or ["nothing"]
@@ -41,7 +40,7 @@ def run(arguments: Namespace) -> None:
             )
     locations.link_all(ROOT, loaded)
     selection = cells_file.selected(ROOT, loaded)
-    selected = selection.stages(loaded)
+    selected = selection.stages()
     # A cell is (method, corpus, degradation).
     for axis, listed in (1, loaded.tests.corpora), (2, loaded.tests.degradations):
         for name in sorted({*listed} - {cell[axis] for cell in selection.cells}):
@@ -64,4 +63,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, about="Check the networks and weights of all stages.")
+    main(CHECK, run)

@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import os
-from argparse import Namespace
 
-from pipelines import params
+from pipelines.graph.kinds.preflight import CODE
 from pipelines.runtime import experiments
 from pipelines.runtime.dependencies import fingerprints, snapshots
 from pipelines.runtime.dvc import cells_file, releases
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
-from stages.common import ROOT, main
+from stages.common import ROOT, Job, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write the fingerprints of the source code to `data/code`."""
     # This stage runs first, so it reports errors in params.yaml before DVC fails on them.
-    loaded = params.load()
+    loaded = job.loaded
     releases.check_migrated(ROOT)
     if cells_file.refresh(ROOT, loaded):
         raise VSRError(
@@ -30,8 +29,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(
-        run,
-        about="Write the fingerprints of the code of all stages and networks.",
-        release="the release that wrote dvc.yaml; dvc.lock records it, so that older ones stop",
-    )
+    main(CODE, run)

@@ -2,24 +2,23 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
-
 from pipelines import params
 from pipelines.clips.datasets.locations import how_to_get
+from pipelines.graph.kinds.preflight import SOURCE
 from pipelines.runtime.dvc import sources
 from pipelines.runtime.storage import remote
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
-from stages.common import ROOT, main
+from stages.common import ROOT, Job, main
 
 
-def run(arguments: Namespace) -> None:
+def run(job: Job) -> None:
     """Write the checksum of a corpus's footage to `data/sources/<corpus>.json`.
 
     If the footage is not on this machine, the checksum that dvc.lock recorded is used instead.
     """
-    name = arguments.corpus
-    loaded = params.load()
+    (name,) = job.keys
+    loaded = job.loaded
     source = params.entry("corpus", loaded.corpora, name).source
     # `vsr repro` has already written the checksum, before it started any stage.
     if settings.REFRESHED.get() == str(ROOT) and (ROOT / sources.checksum_file(name)).is_file():
@@ -34,4 +33,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "corpus", about="Record the checksum of a corpus's footage.")
+    main(SOURCE, run)

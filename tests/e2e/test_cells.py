@@ -174,7 +174,7 @@ def test_kept_frames_have_the_same_scores(project):
     folder = project.root / "results/bicubic/mine/bi_x4"
     before = results.read(folder).protocols
     edit(project, ", keep_frames: false")
-    project.run("dvc", "repro", "score_baseline@bicubic-mine-bi_x4")
+    project.run("dvc", "repro", "score@bicubic-mine-bi_x4")
     assert results.read(folder).protocols == before
     assert Store(project.root / "data/restored/bicubic/mine/bi_x4").names() == ["b"]
 
@@ -186,8 +186,8 @@ def test_the_same_network_is_timed_once(project):
         "baselines:",
         "baselines:\n  twin: {method: bicubic, profile: published, prior: none}",
     )
-    said = project.run("dvc", "repro", "measure_baseline@twin-mine")
-    assert "timing of measure_baseline@bicubic-mine" in said
+    said = project.run("dvc", "repro", "measure@twin-mine")
+    assert "timing of measure@bicubic-mine" in said
 
 
 def test_a_dvc_without_the_hook_stops_once_and_a_removed_cell_is_not_shown(project):
@@ -206,5 +206,5 @@ def test_an_experiment_gets_the_cells_of_its_values(project):
 
 def test_a_cell_that_is_named_as_a_target_runs(project):
     edit(project)
-    stage = "restore_baseline@bicubic-mine-bd_x4"
+    stage = "restore@bicubic-mine-bd_x4"
     assert stage in ran(project.run("dvc", "repro", stage))

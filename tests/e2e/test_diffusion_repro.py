@@ -134,7 +134,7 @@ def project(tmp_path_factory):
             ]
         )
     with one_cluster(project):
-        project.run("dvc", "repro", "check", "start@sd", "guide@denoiser")
+        project.run("dvc", "repro", "check", "start@sd", "flows@flow")
         process = project.start(
             "dvc", "repro", "--single-item", "train@denoiser", RAY_ADDRESS=""
         )  # a cluster that ends with it

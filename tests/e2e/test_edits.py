@@ -199,7 +199,7 @@ def test_a_new_mlflow_store_gets_the_evaluations(project, empty, tmp_path):
 
 
 def test_an_own_metric_is_computed_alone_and_is_a_dependency(project):
-    root, stage = project.root, "score_baseline@bicubic-own-bi_x4"
+    root, stage = project.root, "score@bicubic-own-bi_x4"
     (root / "networks/mine.py").write_text(
         "def psnr(a, b, ten): return -ten * (a - b).square().mean().log10()"
     )
@@ -264,7 +264,7 @@ def test_footage_that_has_outgrown_the_disk_stops_plain_dvc_before_it_writes(pro
 
 def test_damaged_inputs_are_repaired_before_they_change_a_result(project):
     before = project.locked()
-    files = [SHARD, "data/hr/own/manifest.parquet", "data/guides/net/own/bi_x4.json"]
+    files = [SHARD, "data/hr/own/manifest.parquet"]
     files += [f"data/trained/net/{name}" for name in (saved_network.WEIGHTS, saved_network.RECORD)]
     for file in files:
         damage.separate(project.root / file)  # as in a cache that is made of copies

@@ -68,4 +68,4 @@ def test_it_runs_to_a_verdict_and_an_edit_reruns_only_what_uses_it(tmp_path):
     prior.write_text(prior.read_text().replace("new_zeros", "new_ones"))
     project.run("vsr", "repro", "train@dino_1", "train@blank_1")
     changed = {name for name, outputs in project.locked().items() if outputs != before[name]}
-    assert changed == {"code", "prior@blank-photos-ringing_x4", "guide@blank_1", "train@blank_1"}
+    assert changed == {"code", "prior@blank-photos-ringing_x4", "train@blank_1"}

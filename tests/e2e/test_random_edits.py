@@ -30,8 +30,8 @@ from tests.support.project import IDENTITY, workspace
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
-GROUPS = {"net": "score", "bright": "score_baseline", "tool": "score_external"}
-"""The stage that scores each method. `net` is the experiment, under either of its names."""
+METHODS = ("net", "bright", "tool")
+"""`net` is the experiment, under either of its names."""
 
 
 def training_of(root, state):
@@ -45,7 +45,7 @@ def training_of(root, state):
 def makings(root, state):
     """By method, all that its restored frames depend on."""
     own = {"net": training_of(root, state), "bright": state.baseline_file, "tool": state.tool}
-    return {method: (method, own[method], state.step, state.test) for method in GROUPS}
+    return {method: (method, own[method], state.step, state.test) for method in METHODS}
 
 
 class NewWorkspaces:
@@ -54,7 +54,7 @@ class NewWorkspaces:
     def __init__(self, folders, empty_store):
         self._folders, self._empty_store = folders, empty_store
         self._results = {}
-        self.first = self._build(State(metrics=VALUES["metrics"][1]), None, GROUPS)
+        self.first = self._build(State(metrics=VALUES["metrics"][1]), None, METHODS)
 
     def results(self, root, state, methods):
         """The true results of these methods in a workspace; a clone would get its `splits/`."""
@@ -71,7 +71,9 @@ class NewWorkspaces:
         put(project.root, state)
         if splits:
             shutil.copytree(splits, project.root / "splits")
-        assert "reused" not in project.run("dvc", "repro", *(GROUPS[each] for each in methods))
+        names = [state.name if method == "net" else method for method in methods]
+        stages = [f"score@{name}-own-dark" for name in names]
+        assert "reused" not in project.run("dvc", "repro", *stages)
         made = makings(project.root, state)
         for cell in results.load(project.root / "results"):
             self._results[made[cell.method]] = cell
@@ -97,7 +99,7 @@ class Researcher:
     def _with_labels(self):
         """By method, all that its result depends on, with its metrics and its name."""
         made = makings(self.root, self.state)
-        labelled = {method: (made[method], self.state.metrics) for method in GROUPS}
+        labelled = {method: (made[method], self.state.metrics) for method in METHODS}
         return labelled | {"net": (*labelled["net"], self.state.name)}
 
     def commit(self):
@@ -119,7 +121,7 @@ class Researcher:
 
     def run(self, target, during=None):
         """Run up to `target`. `during` maps moments of the training to what happens at them."""
-        targets = GROUPS.values() if target == "score" else [target]
+        targets = [target]
         plan = self.project.run("vsr", "repro", "--dry", *targets)
         began_with = self.state
         said = self._reproduce(targets, during or {})

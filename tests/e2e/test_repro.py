@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 DEGRADE, TRAIN, SCORE = (
     "degrade@parallax-bi_x4",
     "train@seem",
-    "score_baseline@bicubic-parallax-bi_x4",
+    "score@bicubic-parallax-bi_x4",
 )
 DEGRADATIONS, PROFILES = (str(FILES[name]) for name in ("recipes", "methods"))
 
@@ -276,8 +276,7 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
     assert not stale()
     undo = add_code(project.root / "models/backbones/recurrent.py")
     try:
-        # A network declares whether it takes a prompt, which `guide` reads.
-        assert stale() == {"check", "train@seem", "train@dcgu", "guide@seem", "guide@dcgu"}
+        assert stale() == {"check", "train@seem", "train@dcgu"}
     finally:
         undo()
     undone = [
@@ -323,7 +322,7 @@ def test_a_metric_without_weights_and_a_clip_that_fails_are_named(
     project: Project, tmp_path: Path
 ) -> None:
     stage, path = (
-        "score_baseline@bicubic-parallax-bi_x4",
+        "score@bicubic-parallax-bi_x4",
         project.root / "results/bicubic/parallax/bi_x4/metrics.json",
     )
     params, plain = (project.root / "params.yaml").read_bytes(), json.loads(path.read_text())
@@ -345,7 +344,6 @@ def test_a_metric_without_weights_and_a_clip_that_fails_are_named(
         "code",
         "check",
         "score",
-        "score_baseline",
         "report",
     }
     assert stages_run(project.run("dvc", "repro", stage)) == {"code", stage}  # nothing is restored
@@ -498,12 +496,12 @@ def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(
         "data/restored/bicubic/many/bi_x4",
     )
     try:
-        inputs = "code", "degrade@many-bi_x4", "guide_baseline@bicubic"
+        inputs = "code", "degrade@many-bi_x4"
         project.run("dvc", "repro", "--single-item", *inputs)
         if stage == "score":
-            project.run("dvc", "repro", "--single-item", f"restore_baseline@{pair}")
+            project.run("dvc", "repro", "--single-item", f"restore@{pair}")
             finished, out = "*/scored/*/*.pickle", "results/bicubic/many/bi_x4"
-        _killed_and_resumed(project, f"{stage}_baseline@{pair}", finished, out)
+        _killed_and_resumed(project, f"{stage}@{pair}", finished, out)
     finally:
         (project.root / "params.yaml").write_bytes(before)
 
@@ -519,7 +517,7 @@ def longer(params: dict[str, Any]) -> None:
 def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> None:
     name = "train@longer"
     project.change(longer)
-    project.run("dvc", "repro", "guide@longer")
+    project.run("dvc", "repro", "code")
     process = project.start(
         "dvc", "repro", "--single-item", name, RAY_ADDRESS=""
     )  # a cluster that ends with it

@@ -154,7 +154,6 @@ def test_records_describe_their_networks(release: str, workspace: Path) -> None:
         "name": "segments",
         "model": params.load().priors["segments"].model_dump(),
     }
-    assert saved_network.origins(workspace / "data/trained/scratch") == []
 
 
 def test_records_of_all_first_networks_are_completed_also_in_a_join(tmp_path: Path) -> None:

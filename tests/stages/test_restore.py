@@ -12,19 +12,17 @@ from pipelines import params
 from pipelines.clips import fit
 from stages import restore
 from tests.support.moving import black_store
+from tests.support.stage_stubs import job
 
 
-def test_a_method_has_its_prior_only_where_the_guide_names_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(restore, "data", tmp_path.joinpath)
-    folder = tmp_path / "guides" / "seem_lite_segments" / "city"
-    folder.mkdir(parents=True)
-    (folder / "bi_x4.json").write_text('{"prior": "data/priors/segments/lr/city/bi_x4"}')
-    (folder / "bd_x4.json").write_text('{"prior": null, "sha256": null}')
-    cell = params.load(), {"priors": ["masks"]}, "seem_lite_segments", "city"
-    assert restore._priors(*cell, "bi_x4") == {"masks": tmp_path / "priors/segments/lr/city/bi_x4"}
-    assert restore._priors(*cell, "bd_x4") == {}
+def test_a_method_has_its_prior_only_where_that_can_exist(tmp_path: Path) -> None:
+    def priors(method, degradation, keyword):
+        cell = job(f"restore@{method}-parallax-{degradation}", tmp_path, params.load())
+        return restore._priors(cell, {"priors": [keyword]})
+
+    masks = tmp_path / "data/priors/segments/lr/parallax/bi_x4"
+    assert priors("seem_lite_segments", "bi_x4", "masks") == {"masks": masks}
+    assert priors("rdg_lite", "rendered", "depth") and not priors("rdg_lite", "bi_x4", "depth")
 
 
 @pytest.mark.parametrize(

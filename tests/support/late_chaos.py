@@ -131,7 +131,7 @@ class LateChaos:
                 image = Image.effect_mandelbrot((64, 64), (-2, -1 + frame / 50, turn, 1), 50)
                 image.convert("RGB").save(project.root / "clips" / clip / f"{frame}.png")
         project.run("dvc", "remote", "add", "--default", "store", str(self.disk / "remote"))
-        project.run("vsr", "repro", "--push", "degrade@own-bi_x4", "guide@net", "scratch")
+        project.run("vsr", "repro", "--push", "degrade@own-bi_x4")
         return project
 
     def _listen(self, address):

@@ -13,10 +13,11 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from pipelines import params
+from pipelines.clips.store import MANIFEST
 from pipelines.graph.contents import Contents, StoredClip
 from pipelines.graph.key import Keys
 from pipelines.graph.run import Run
-from pipelines.priors import guides
+from pipelines.graph.settings import INHERITED_TRAINING
 from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.today import Today
 from pipelines.support.disk import digests
@@ -66,7 +67,7 @@ class PaperPipeline:
         for kind in kinds or KINDS:
             today = self.today()
             run, key = today.run(self.stage(kind)), today.key(self.stage(kind))
-            for path in run.deps:  # as the stages `code`, `source` and `guide` do
+            for path in run.deps:  # as the stages `code` and `source` do
                 if content := self._contents.read(run.deps[path]):
                     self.cache[run.deps[path]] = content
             run = replace(run, outs={path: self._compute(kind, key) for path in run.outs})
@@ -99,7 +100,7 @@ class PaperPipeline:
         ]
         manifest = io.BytesIO()
         pq.write_table(pa.Table.from_pylist(table), manifest)
-        return self._store({guides.MANIFEST: manifest.getvalue()})
+        return self._store({MANIFEST: manifest.getvalue()})
 
     def _store(self, files):
         listing = []
@@ -123,7 +124,7 @@ class PaperPipeline:
         corpus, name, test = self.corpus, self.name, f"tests.corpora.{self.corpus}"
         hr, lr, trained = f"data/hr/{corpus}", f"data/lr/{corpus}/bi_x4", f"data/trained/{name}"
         cell, steps = f"{name}/{corpus}/bi_x4", "data/code/recipes/bi_x4.json"
-        guide, restored = f"data/guides/{cell}.json", f"data/restored/{cell}"
+        restored = f"data/restored/{cell}"
         entry = {"method": "tiny", "profile": self.profile_name, "corpus": corpus}
         profile = f"tiny.{self.profile_name}"
         values, deps, out = {
@@ -139,7 +140,6 @@ class PaperPipeline:
                     "recipes/methods.yaml": {profile: self.profile},
                 },
                 [
-                    guide,
                     hr,
                     lr,
                     "data/code/networks/tiny.json",
@@ -149,7 +149,7 @@ class PaperPipeline:
             ),
             "restore": (
                 {"params.yaml": {f"{test}.{key}": self.test[key] for key in ("split", "passes")}},
-                [guide, hr, lr, trained],
+                [hr, lr, trained],
                 restored,
             ),
             "score": (
@@ -167,9 +167,7 @@ class PaperPipeline:
 
     def hash_of(self, path):
         _, folder, *_, name = path.removesuffix(".json").split("/")
-        if folder == "guides":
-            content = {"prior": None, "sha256": None}
-        elif folder == "sources":
+        if folder == "sources":
             content = self.clips
         elif "/stages/" in path:
             content = {f"stages/{name}.py": self.code[name]}
@@ -182,16 +180,10 @@ class PaperPipeline:
         elif self.inherited:
             training = params.Training.model_validate(self._training())
             text = training.model_dump_json(exclude={"validate_every"}, exclude_defaults=True)
-            content = {"recipes/methods.yaml": text}
+            content = {INHERITED_TRAINING: text}
         else:
             content = {}
         return self._contents.add(json.dumps(content).encode())
-
-    def priors_and_prompt(self, path):
-        return [], ""
-
-    def reads_captions(self, path):
-        return False
 
     def source_of(self, stage):
         return "clips"

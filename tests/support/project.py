@@ -32,7 +32,7 @@ ANALYSES = ".vsr/syntax.json"
 IDENTITY = ("-c", "user.name=test", "-c", "user.email=test@example.org")
 
 
-TRAIN, SCORE = "train@basicvsr_bi", "score_baseline@bicubic-parallax-bi_x4"
+TRAIN, SCORE = "train@basicvsr_bi", "score@bicubic-parallax-bi_x4"
 """Stages of the `smallest` project."""
 
 

@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from pipelines import params
 from pipelines.graph.kind import Entry, Param, Role, StageKind
 from pipelines.graph.kinds.shared import NETWORK, NETWORK_CODE, PROFILE, PROFILE_CODE
+from pipelines.graph.study import Study
 
 BASELINE = Param("baselines.${key}", schema=params.Baseline, ignored=("method", "profile", "prior"))
+
+
+def _entries(study: Study) -> Iterator[Entry]:
+    for name, baseline in study.loaded.baselines.items():
+        yield Entry(name, {"method": baseline.method, "profile": baseline.profile})
+
 
 ADOPT = StageKind(
     name="adopt",
@@ -14,8 +23,7 @@ ADOPT = StageKind(
     description="${item.method}, in closed form or with pretrained weights",
     module="adopt",
     arguments="--baseline ${key}",
-    over="baselines",
-    entries=lambda study: map(Entry, study.loaded.baselines),
+    entries=_entries,
     params=(BASELINE, PROFILE),
     inputs=(NETWORK_CODE, PROFILE_CODE),
     outputs=(NETWORK,),

@@ -10,6 +10,7 @@ from pipelines.graph.kind import Entry, Input, Output, StageKind, Unit
 from pipelines.graph.kinds.shared import CORPUS
 from pipelines.graph.sizes import CorpusSize, StoreSize
 from pipelines.graph.study import Study
+from pipelines.support import layout
 
 
 def _entries(study: Study) -> Iterator[Entry]:
@@ -27,11 +28,10 @@ GIVEN = StageKind(
     description="the LR clips that come with the corpus ${key}, if it has pairs or no ground truth",
     module="given",
     arguments="--corpus ${key}",
-    over="graph.given",
     entries=_entries,
     params=(CORPUS,),
     inputs=(Input("${item.source}", role="footage"),),
-    outputs=(Output("data/lr/${key}/given"),),
+    outputs=(Output(layout.LR + "/${key}/given"),),
     unit=Unit.FOOTAGE,
     stores=_stores,
 )

@@ -11,13 +11,15 @@ from pipelines.graph.kinds.shared import CORPUS
 from pipelines.graph.kinds.split import SPLIT
 from pipelines.graph.sizes import CorpusSize, StoreSize
 from pipelines.graph.study import Study
-from pipelines.params import RENDERED, OwnCorpus, Params
+from pipelines.params import OwnCorpus, Params
+from pipelines.support import layout
 
-NO_SPLITS = f"data/code/recipes/{RENDERED}.json"
-"""What `ingest` depends on in place of `splits/<corpus>.json` if a corpus has no such file.
+HR = Output(layout.HR + "/${key}")
+TRUTH = Output(layout.TRUTH + "/${key}")
+RENDERED_LR = Output(layout.LR + "/${key}/rendered")
+RENDERED_BUFFERS = Output(layout.PRIORS + "/rendered/lr/${key}/rendered")
 
-DVC's dependencies cannot be conditional, and this fingerprint is always empty.
-"""
+_SPLITS = Input(SPLIT.outputs[0].path, role="splits", slot="splits", comment="if any")
 
 _BUFFERS = 22.25
 """Bytes per pixel of the flow, depth, normals, albedo and object ids."""
@@ -38,10 +40,10 @@ def _users_code(loaded: Params) -> dict[str, UsersCode]:
 
 
 def _entries(study: Study) -> Iterator[Entry]:
-    with_splits = {entry.key for entry in SPLIT.entries(study)}
+    with_splits = {entry.key for entry in SPLIT.list_entries(study)}
     with_code = _users_code(study.loaded)
     for name in study.loaded.corpora:
-        splits = f"splits/{name}.json" if name in with_splits else NO_SPLITS
+        splits = _SPLITS.at(name) if name in with_splits else None
         code = f"ingest@{name}" if name in with_code else "ingest"
         values = {"source": study.footage(name), "splits": splits, "code": code}
         yield Entry(name, values, corpus=name)
@@ -63,21 +65,12 @@ INGEST = StageKind(
     description="HR clips of the corpus ${key}",
     module="ingest",
     arguments="--corpus ${key}",
-    over="graph.ingest",
     entries=_entries,
     params=(CORPUS,),
-    inputs=(
-        Input("${item.source}", role="footage"),
-        Input("${item.splits}", role="splits", resembles="splits/${key}.json"),
-    ),
+    inputs=(Input("${item.source}", role="footage"), _SPLITS),
     fingerprint="${item.code}",
     users_code=_users_code,
-    outputs=(
-        Output("data/hr/${key}"),
-        Output("data/lr/${key}/rendered"),
-        Output("data/priors/rendered/lr/${key}/rendered"),
-        Output("data/truth/${key}"),
-    ),
+    outputs=(HR, RENDERED_LR, RENDERED_BUFFERS, TRUTH),
     unit=Unit.FOOTAGE,
     stores=_stores,
 )

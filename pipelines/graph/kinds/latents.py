@@ -5,13 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pipelines.graph.kind import Entry, Input, Read, Splits, StageKind, naming
+from pipelines.graph.kinds import guidance
 from pipelines.graph.kinds.shared import LR_CLIPS, NETWORK
 from pipelines.graph.study import Study
+from pipelines.support import layout
+
+DENOISER = Input(layout.TRAINED + "/${item.start}", Read.NETWORK)
 
 
 def _entries(study: Study) -> Iterator[Entry]:
     for name, latents in study.loaded.latents.items():
-        yield Entry(name, corpus=latents.corpus, split="train")
+        values = latents.model_dump()
+        values |= guidance.values(study, latents.start, latents.corpus, latents.degradation)
+        yield Entry(name, values, latents.corpus, "train")
 
 
 LATENTS = StageKind(
@@ -23,14 +29,10 @@ LATENTS = StageKind(
     ),
     module="latents",
     arguments="--latents ${key}",
-    over="latents",
     entries=_entries,
-    params=(naming("latents.${key}"),),
-    inputs=(
-        Input("data/guides/${item.start}/${item.corpus}/${item.degradation}.json", Read.GUIDE),
-        LR_CLIPS,
-        Input("data/trained/${item.start}", Read.NETWORK),
-    ),
+    params=(naming("latents.${key}"), guidance.PROMPT),
+    selectors=guidance.SELECTORS,
+    inputs=(LR_CLIPS, guidance.PRIORS, DENOISER),
     leaves_out={
         "pipelines.degradations": "latents are sampled from stored LR clips",
         "pipelines.weights": "finds the parts of a pipeline, whose SHA-256 the network contains",

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
-from pipelines.graph.kind import Entry, Input, Output, Read, Role, Splits, StageKind, UsersCode
+from pipelines.graph.kind import Entry, Input, Output, Role, Splits, StageKind, UsersCode
 from pipelines.graph.kinds.restore import TOOL
-from pipelines.graph.kinds.shared import HR_CLIPS, IN_PROFILES, PASSES, TESTED_SPLIT
+from pipelines.graph.kinds.shared import HR_CLIPS, IN_PROFILES, PASSES, TESTED_NETWORK, TESTED_SPLIT
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import Params
+from pipelines.support import layout
 
 _USUAL_SCALE = 4
+_CHECKSUM = Input(layout.TOOLS + "/${item.method}/command.json", role="tool", slot="tested")
 
 
 def _own_priors(loaded: Params, method: str) -> list[str]:
@@ -33,19 +34,21 @@ def _users_code(loaded: Params) -> dict[str, UsersCode]:
     return found
 
 
-def _entries(section: str, study: Study) -> Iterator[Entry]:
-    """The measurements of the methods in a section of params.yaml, such as `baselines`."""
+def _entries(study: Study) -> Iterator[Entry]:
     loaded = study.loaded
     for method, corpus in study.selection.measured:
-        if method in getattr(loaded, section):
+        values: dict[str, Any] = {"method": method, "corpus": corpus}
+        if method in loaded.externals:
+            values["module"] = values["code"] = MEASURE.tool_module
+            values |= {"tested": _CHECKSUM.at(**values), "settings": TOOL.at(**values)}
+            values["options"] = ""
+        else:
             own = "+".join(_own_priors(loaded, method))
-            values = {
-                "method": method,
-                "corpus": corpus,
-                "options": _scales_option(loaded, method, corpus),
-                "code": f"measure@{own}" if own else "measure",
-            }
-            yield Entry(f"{method}-{corpus}", values)
+            values["module"] = MEASURE.module
+            values["code"] = f"measure@{own}" if own else "measure"
+            values |= {"tested": TESTED_NETWORK.at(**values), "settings": PASSES.at(**values)}
+            values["options"] = _scales_option(loaded, method, corpus)
+        yield Entry(f"{method}-{corpus}", values)
 
 
 def _scales_option(loaded: Params, method: str, corpus: str) -> str:
@@ -75,47 +78,24 @@ def _with_applicability(tool: Mapping[str, Any], run: Run) -> Mapping[str, Any]:
     return {**tool, "tested here": tool.get("corpus") in (None, corpus)}
 
 
-MEASURE = StageKind(
+MEASURE: StageKind = StageKind(
     name="measure",
     position=180,
     comment="Measures time and memory, so `vsr repro` runs nothing else at the same time.",
     description="cost of ${item.method} on ${item.corpus}",
     module="measure",
-    arguments="--method ${item.method} --corpus ${item.corpus}${item.options}",
-    over="graph.measure",
-    entries=partial(_entries, "experiments"),
-    params=(TESTED_SPLIT, PASSES),
+    tool_module="externals.measure",
+    arguments="--method ${item.method} --corpus ${item.corpus}",
+    entries=_entries,
+    params=(TESTED_SPLIT, PASSES, replace(TOOL, reduce=_with_applicability)),
     options=("scales",),
-    inputs=(HR_CLIPS, Input("data/trained/${item.method}", Read.NETWORK)),
+    inputs=(HR_CLIPS, TESTED_NETWORK, _CHECKSUM),
     fingerprint="${item.code}",
     users_code=_users_code,
     leaves_out=IN_PROFILES,
-    outputs=(Output("results/${item.method}/${item.corpus}/_measured"),),
+    outputs=(Output(layout.RESULTS + "/${item.method}/${item.corpus}/_measured"),),
     splits=Splits.FIRST,
     role=Role.TESTS,
     runs_alone=True,
     is_result=True,
-)
-
-MEASURE_BASELINE = replace(
-    MEASURE,
-    name="measure_baseline",
-    comment=None,
-    over="graph.measure_baseline",
-    entries=partial(_entries, "baselines"),
-)
-
-MEASURE_EXTERNAL = replace(
-    MEASURE,
-    name="measure_external",
-    comment=None,
-    module="externals.measure",
-    arguments="--method ${item.method} --corpus ${item.corpus}",
-    over="graph.measure_external",
-    entries=partial(_entries, "externals"),
-    params=(replace(TOOL, reduce=_with_applicability), TESTED_SPLIT),
-    inputs=(Input("data/guides/${item.method}/command.json", role="tool"), HR_CLIPS),
-    fingerprint="",
-    users_code=None,
-    leaves_out={},
 )

@@ -7,6 +7,7 @@ from typing import Any
 
 from pipelines.graph.kind import Entry, Input, Output, Param, Role, StageKind, naming
 from pipelines.graph.study import Study, local_footage
+from pipelines.support import layout
 from pipelines.support.checkout import RELEASE
 
 CODE = StageKind(
@@ -33,7 +34,7 @@ CODE = StageKind(
     fingerprint=None,
     outputs=(
         Output(
-            "data/code",
+            layout.CODE,
             persists=True,
             comment="never taken from the run cache, but `dvc pull` gets it with the results",
         ),
@@ -68,7 +69,7 @@ CHECK = StageKind(
             comment="with one key named, `dvc params diff` leaves out the hundreds of generated ones",
         ),
     ),
-    inputs=(Input("recipes/methods.yaml"), Input("data/code", comment="it tries a user's code")),
+    inputs=(Input("recipes/methods.yaml"), Input(layout.CODE, comment="it tries a user's code")),
     fingerprint=None,
     role=Role.CHECKS,
 )
@@ -84,11 +85,10 @@ SOURCE = StageKind(
     description="checksum of the footage of ${key}",
     module="preflight.source",
     arguments="--corpus ${key}",
-    over="graph.source",
     entries=_folders,
     always_changed=(
         "DVC would walk the folder for each stage; an unchanged checksum makes nothing stale"
     ),
     params=(naming("corpora.${key}.source"),),
-    outputs=(Output("data/sources/${key}.json", persists=True),),
+    outputs=(Output(layout.SOURCES + "/${key}.json", persists=True),),
 )

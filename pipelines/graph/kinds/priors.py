@@ -9,42 +9,48 @@ from functools import partial
 from pipelines import params
 from pipelines.graph import sizes
 from pipelines.graph.kind import Entry, Input, Output, Param, Read, StageKind, Unit, code, naming
-from pipelines.graph.kinds.shared import LR_CLIPS
+from pipelines.graph.kinds.shared import LR_CLIPS, TRUTH
 from pipelines.graph.sizes import CorpusSize, StoreSize
 from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study, split_option
 from pipelines.params import Params
+from pipelines.support import layout
 
 _MODEL = Param("priors.${item.prior}", schema=params.Prior)
-_SIDE = Input(
-    "data/${item.side}",
-    Read.CLIPS,
-    comment="the corpus's side information; a prior that reads none repeats the LR clips",
-)
+_SIDE = replace(TRUTH, slot="side", comment="the side information that it reads, if any")
+
+FRAMES = Input(layout.DATA + "/${item.frames}", Read.CLIPS)
+
+
+def _listed(kind: str) -> Param:
+    return replace(naming(kind + ".${key}", slot="entry"), comment=f"its entry of `{kind}`, if any")
 
 
 def _entries(kind: str, study: Study) -> Iterator[Entry]:
     for stage, split in study.stores(kind):
         listed = study.priors[f"{kind}@{stage.key}"]
-        # DVC cannot depend on an absent key, so a stage without an entry repeats its prior.
-        key = f"{kind}.{stage.key}" if len(stage.keys) == 1 else f"priors.{listed.prior}"
+        key = _listed(kind).at(stage.key) if len(stage.keys) == 1 else None
         values = {**listed.model_dump(), "entry": key, "options": split_option(split)}
         yield Entry(stage.key, values, listed.corpus, split)
 
 
 def _own_entries(study: Study) -> Iterator[Entry]:
     for stage, split in study.stores("prior"):
-        values = dict(zip(("prior", "corpus", "degradation"), stage.keys, strict=True))
         prior, corpus, degradation = stage.keys
-        is_given = prior in study.loaded.given_priors
-        values["side"] = f"truth/{corpus}" if is_given else f"lr/{corpus}/{degradation}"
-        yield Entry(stage.key, values | {"options": split_option(split)}, corpus, split)
+        values = {
+            "prior": prior,
+            "corpus": corpus,
+            "degradation": degradation,
+            "side": _SIDE.at(corpus=corpus) if prior in study.loaded.given_priors else None,
+            "options": split_option(split),
+        }
+        yield Entry(stage.key, values, corpus, split)
 
 
 def _model(loaded: Params, stage: StageName) -> tuple[str, str]:
     if len(stage.keys) > 1:
         return "priors", stage.keys[0]
-    listed = loaded.masks if stage.group == "masks" else loaded.flows
+    listed = loaded.masks if stage.kind == "masks" else loaded.flows
     return "priors", listed[stage.key].prior
 
 
@@ -65,12 +71,12 @@ MASKS = StageKind(
     position=80,
     description="segment masks of ${item.frames}",
     module="masks",
-    arguments="--masks ${key}${item.options}",
-    over="graph.masks",
+    arguments="--masks ${key}",
     entries=partial(_entries, "masks"),
-    params=(naming("${item.entry}"), _MODEL),
-    inputs=(Input("data/${item.frames}", Read.CLIPS),),
-    outputs=(Output("data/priors/${item.prior}/${item.frames}"),),
+    params=(_MODEL, _listed("masks")),
+    selectors=("split",),
+    inputs=(FRAMES,),
+    outputs=(Output(layout.PRIORS + "/${item.prior}/${item.frames}"),),
     unit=Unit.CLIP,
     needs=_model,
     stores=_stores,
@@ -82,9 +88,9 @@ FLOWS = replace(
     position=81,
     description="optical flow of ${item.frames}",
     module="flows",
-    arguments="--flows ${key}${item.options}",
-    over="graph.flows",
+    arguments="--flows ${key}",
     entries=partial(_entries, "flows"),
+    params=(_MODEL, _listed("flows")),
 )
 
 PRIOR = replace(
@@ -93,14 +99,10 @@ PRIOR = replace(
     position=82,
     description="your own prior ${item.prior} of ${item.corpus} under ${item.degradation}",
     module="prior",
-    arguments=(
-        "--prior ${item.prior} --corpus ${item.corpus} --degradation ${item.degradation}"
-        "${item.options}"
-    ),
-    over="graph.prior",
+    arguments="--prior ${item.prior} --corpus ${item.corpus} --degradation ${item.degradation}",
     entries=_own_entries,
     params=(_MODEL,),
     inputs=(LR_CLIPS, _SIDE, code("priors/${item.prior}")),
-    outputs=(Output("data/priors/${item.prior}/lr/${item.corpus}/${item.degradation}"),),
+    outputs=(Output(layout.PRIORS + "/${item.prior}/lr/${item.corpus}/${item.degradation}"),),
     stores=_own_stores,
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pipelines.graph.kind import Input, Output, Param, StageKind
+from pipelines.support import layout
 
 REPORT = StageKind(
     name="report",
@@ -17,13 +18,13 @@ REPORT = StageKind(
         ),
         Input("recipes/methods.yaml"),
         Input("cells.json"),
-        Input("results"),
-        Input("data/code/recipes", comment="the steps declare their severity"),
+        Input(layout.RESULTS),
+        Input(layout.CODE + "/recipes", comment="the steps declare their severity"),
     ),
     writes_prose=True,
     outputs=(
         Output(
-            "report",
+            layout.REPORT,
             persists=True,
             comment="never taken from the run cache, because the stage also updates MLflow",
         ),

@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Any
 
 from pipelines import params
-from pipelines.graph.kind import Input, Output, Param, Read, Role, StageKind, Unit
-from pipelines.graph.kinds import score
-from pipelines.graph.kinds.shared import HR_CLIPS, IN_PROFILES, LR_CLIPS, PASSES, TESTED_SPLIT
+from pipelines.graph.kind import Entry, Input, Output, Param, Role, StageKind, Unit
+from pipelines.graph.kinds import guidance, score
+from pipelines.graph.kinds.shared import (
+    HR_CLIPS,
+    IN_PROFILES,
+    LR_CLIPS,
+    PASSES,
+    TESTED_NETWORK,
+    TESTED_SPLIT,
+)
 from pipelines.graph.run import Run
+from pipelines.graph.study import Study
+from pipelines.support import layout
 
-_GUIDE = f"data/guides/{score.CELL}.json"
+_CHECKSUMS = Input(f"{layout.TOOLS}/{score.CELL}.json", role="tool", slot="tested")
 
 
 def _with_applicability(tool: Mapping[str, Any], run: Run) -> Mapping[str, Any]:
@@ -28,9 +36,26 @@ TOOL = Param(
     schema=params.External,
     reduce=_with_applicability,
     ignored=("method", "timeout", "corpus", "degradation"),
+    slot="settings",
 )
 
-RESTORE = StageKind(
+
+def _entries(study: Study) -> Iterator[Entry]:
+    for entry in score.SCORE.list_entries(study):
+        cell = {name: entry.values[name] for name in ("method", "corpus", "degradation")}
+        values = cell | guidance.values(study, *cell.values())
+        if cell["method"] in study.loaded.externals:
+            values["module"] = RESTORE.tool_module
+            values |= {"tested": _CHECKSUMS.at(**cell), "settings": TOOL.at(**cell)}
+        else:
+            values["module"] = RESTORE.module
+            values |= {"tested": TESTED_NETWORK.at(**cell), "settings": PASSES.at(**cell)}
+            if study.loaded.tests.corpora[cell["corpus"]].keep_frames is False:
+                values["options"] = " --frames discard" + values["options"]
+        yield entry._replace(values=values)
+
+
+RESTORE: StageKind = StageKind(
     name="restore",
     position=160,
     comment=(
@@ -39,41 +64,17 @@ RESTORE = StageKind(
     ),
     description="${item.corpus} under ${item.degradation} restored by ${item.method}",
     module="restore",
-    arguments=score.SCORE.arguments + "${item.options}",
-    over=score.SCORE.over,
-    entries=score.SCORE.entries,
-    params=(TESTED_SPLIT, PASSES),
+    tool_module="externals.restore",
+    arguments=score.SCORE.arguments,
+    entries=_entries,
+    params=(TESTED_SPLIT, PASSES, TOOL, guidance.PROMPT),
     options=("frames",),
-    inputs=(
-        Input(_GUIDE, Read.GUIDE),
-        HR_CLIPS,
-        LR_CLIPS,
-        Input("data/trained/${item.method}", Read.NETWORK),
-    ),
+    selectors=guidance.SELECTORS,
+    inputs=(HR_CLIPS, LR_CLIPS, TESTED_NETWORK, _CHECKSUMS, guidance.PRIORS),
+    fingerprint="${item.module}",
     leaves_out=IN_PROFILES,
-    outputs=(Output(f"data/restored/{score.CELL}"),),
+    outputs=(Output(score.RESTORED.path),),
     unit=Unit.CLIP,
     role=Role.TESTS,
     stores=partial(score.restored_frames, kept=True),
-)
-
-RESTORE_BASELINE = replace(
-    RESTORE,
-    name="restore_baseline",
-    comment=None,
-    over=score.SCORE_BASELINE.over,
-    entries=score.SCORE_BASELINE.entries,
-)
-
-RESTORE_EXTERNAL = replace(
-    RESTORE,
-    name="restore_external",
-    comment=None,
-    module="externals.restore",
-    arguments=score.SCORE.arguments,
-    over=score.SCORE_EXTERNAL.over,
-    entries=score.SCORE_EXTERNAL.entries,
-    params=(TOOL, TESTED_SPLIT),
-    inputs=(Input(_GUIDE, role="tool"), HR_CLIPS, LR_CLIPS),
-    leaves_out={},
 )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -15,9 +14,12 @@ from pipelines.graph.run import Run
 from pipelines.graph.sizes import CorpusSize, StoreSize
 from pipelines.graph.study import Study
 from pipelines.params import Params
+from pipelines.support import layout
 
 CELL = "${item.method}/${item.corpus}/${item.degradation}"
 """The end of the paths of a cell's restored clips and results."""
+
+RESTORED = Input(f"{layout.RESTORED}/{CELL}", Read.CLIPS)
 
 _RESTORED = 1.2
 """Bytes per pixel of RGB that is compressed without loss; the demo's networks need 0.8 to 1.35."""
@@ -32,21 +34,17 @@ def _users_code(loaded: Params) -> dict[str, UsersCode]:
     return found
 
 
-def _entries(section: str, study: Study) -> Iterator[Entry]:
-    """The cells of the methods in a section of params.yaml, such as `baselines`."""
-    loaded = study.loaded
-    with_code = _users_code(loaded)
+def _entries(study: Study) -> Iterator[Entry]:
+    with_code = _users_code(study.loaded)
     for method, corpus, degradation in study.selection.cells:
-        if method in getattr(loaded, section):
-            test = loaded.tests.corpora[corpus]
-            values = {
-                "method": method,
-                "corpus": corpus,
-                "degradation": degradation,
-                "options": " --frames discard" if test.keep_frames is False else "",
-                "code": f"score@{corpus}" if corpus in with_code else "score",
-            }
-            yield Entry(f"{method}-{corpus}-{degradation}", values, corpus, test.split)
+        values = {
+            "method": method,
+            "corpus": corpus,
+            "degradation": degradation,
+            "code": f"score@{corpus}" if corpus in with_code else "score",
+        }
+        split = study.loaded.tests.corpora[corpus].split
+        yield Entry(f"{method}-{corpus}-{degradation}", values, corpus, split)
 
 
 def restored_frames(
@@ -76,8 +74,7 @@ SCORE = StageKind(
     description="scores of ${item.method} on ${item.corpus} under ${item.degradation}",
     module="score",
     arguments="--method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}",
-    over="graph.score",
-    entries=partial(_entries, "experiments"),
+    entries=_entries,
     params=(
         Param(
             "tests.corpora.${item.corpus}",
@@ -90,29 +87,15 @@ SCORE = StageKind(
     inputs=(
         HR_CLIPS,
         LR_CLIPS,
-        Input(f"data/restored/{CELL}", Read.CLIPS),
+        RESTORED,
         code("recipes/${item.degradation}", "the metric `consistency` degrades again"),
     ),
     fingerprint="${item.code}",
     users_code=_users_code,
     leaves_out={"stages.restore": "the restored store of frames that are not kept has its run key"},
-    outputs=(Output(f"results/{CELL}"),),
+    outputs=(Output(f"{layout.RESULTS}/{CELL}"),),
     role=Role.TESTS,
     is_result=True,
     needs=lambda loaded, stage: ("tests.corpora", stage.keys[1]),
     stores=partial(restored_frames, kept=False),
-)
-
-SCORE_BASELINE = replace(
-    SCORE,
-    name="score_baseline",
-    over="graph.score_baseline",
-    entries=partial(_entries, "baselines"),
-)
-
-SCORE_EXTERNAL = replace(
-    SCORE,
-    name="score_external",
-    over="graph.score_external",
-    entries=partial(_entries, "externals"),
 )

@@ -9,14 +9,21 @@ from typing import Any
 from pipelines import degradations, params
 from pipelines.graph.kind import Input, Output, Param, Read, code, naming
 from pipelines.graph.run import Run
+from pipelines.support import layout
 
-HR_CLIPS = Input("data/hr/${item.corpus}", Read.CLIPS)
-LR_CLIPS = Input("data/lr/${item.corpus}/${item.degradation}", Read.CLIPS)
+HR_CLIPS = Input(layout.HR + "/${item.corpus}", Read.CLIPS)
+LR_CLIPS = Input(layout.LR + "/${item.corpus}/${item.degradation}", Read.CLIPS)
+TRUTH = Input(layout.TRUTH + "/${item.corpus}", Read.CLIPS)
 NETWORK_CODE = code("networks/${item.method}")
 PROFILE_CODE = code("profiles/${item.method}.${item.profile}")
 
-NETWORK = Output("data/trained/${key}")
-"""All networks are written there, whichever stage makes them, so that others can start from any."""
+NETWORK = Output(layout.TRAINED + "/${key}")
+TESTED_NETWORK = Input(
+    layout.TRAINED + "/${item.method}",
+    Read.NETWORK,
+    slot="tested",
+    comment="the network, or the checksums of another tool",
+)
 
 PROFILE = Param("${item.method}.${item.profile}", params.FILES["methods"].as_posix())
 TESTED_SPLIT = naming("tests.corpora.${item.corpus}.split")
@@ -29,7 +36,13 @@ def _as_passes(value: Any, run: Run) -> Mapping[str, Any]:
     return {"passes": value}
 
 
-PASSES = Param("tests.corpora.${item.corpus}.passes", schema=params.Passes, reduce=_as_passes)
+PASSES = Param(
+    "tests.corpora.${item.corpus}.passes",
+    schema=params.Passes,
+    reduce=_as_passes,
+    slot="settings",
+    comment="the network's passes, or the entry of another tool",
+)
 
 _OF_PROFILES = (
     "in the fingerprint of each profile that degrades clips in training or adapts to them"

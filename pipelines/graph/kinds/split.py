@@ -8,6 +8,7 @@ from pipelines.graph.kind import Entry, Input, Output, StageKind
 from pipelines.graph.kinds.shared import CORPUS
 from pipelines.graph.study import Study
 from pipelines.params import Footage
+from pipelines.support import layout
 
 
 def _entries(study: Study) -> Iterator[Entry]:
@@ -23,13 +24,12 @@ SPLIT = StageKind(
     description="the excerpts of ${key}, and the clips that `hold_out` chooses",
     module="split",
     arguments="--corpus ${key}",
-    over="graph.split",
     entries=_entries,
     params=(CORPUS,),
     inputs=(Input("${item.source}"),),
     outputs=(
         Output(
-            "splits/${key}.json",
+            layout.SPLITS + "/${key}.json",
             persists=True,
             is_cached=False,
             comment="git keeps it, and the stage reads its own earlier choice",

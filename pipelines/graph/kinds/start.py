@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pipelines import params
-from pipelines.graph.kind import Entry, Input, Param, Read, Splits, StageKind, Unit, code
-from pipelines.graph.kinds.shared import HR_CLIPS, NETWORK
+from pipelines.graph.kind import Entry, Param, Splits, StageKind, Unit, code
+from pipelines.graph.kinds.shared import HR_CLIPS, NETWORK, TRUTH
 from pipelines.graph.study import Study
 
 
 def _entries(study: Study) -> Iterator[Entry]:
-    return (Entry(name, corpus=start.corpus) for name, start in study.loaded.starts.items())
+    for name, start in study.loaded.starts.items():
+        yield Entry(name, {"network": start.network, "corpus": start.corpus}, start.corpus)
 
 
 START = StageKind(
@@ -20,12 +21,11 @@ START = StageKind(
     description="${item.network} ${key} for methods to start from, trained here or published",
     module="start",
     arguments="--start ${key}",
-    over="starts",
     entries=_entries,
     params=(Param("starts.${key}", schema=params.Start, ignored=("corpus",)),),
     inputs=(
         HR_CLIPS,
-        Input("data/truth/${item.corpus}", Read.CLIPS),
+        TRUTH,
         code("networks/${item.network}"),
         code("starts/${key}"),
     ),

@@ -3,19 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from pipelines.graph.kind import Entry, Input, Param, Read, Role, Splits, StageKind, Unit
-from pipelines.graph.kinds import shared
+from pipelines.graph.kinds import guidance, shared
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import Params, Schedule
+from pipelines.params.references import IN_STEP, SCRATCH
+from pipelines.support import layout
+
+START = Input(
+    layout.TRAINED + "/${item.start}",
+    Read.WEIGHTS,
+    slot="checkpoint",
+    comment="the network that it starts from, if any",
+)
+_STORED_LR = replace(shared.LR_CLIPS, slot="lr", comment="the stored LR clips, if any")
 
 
 def _entries(study: Study) -> Iterator[Entry]:
     for name, experiment in study.loaded.experiments.items():
-        values = experiment.model_dump(exclude={"prior", "seed"})
-        values["priors"] = study.prior_folders(experiment)  # for the stage `guide`
+        values = experiment.model_dump(include={"method", "profile", "corpus", "degradation"})
+        values["lr"] = None if experiment.degradation == IN_STEP else _STORED_LR.at(**values)
+        is_from_scratch = experiment.start == SCRATCH
+        values["checkpoint"] = None if is_from_scratch else START.at(start=experiment.start)
+        values |= guidance.values(study, name, experiment.corpus, experiment.degradation)
         yield Entry(name, values, experiment.corpus)
 
 
@@ -36,14 +50,14 @@ TRAIN = StageKind(
     description="${item.method} (${item.profile}) trained on ${item.corpus}, ${item.degradation}",
     module="train",
     arguments="--experiment ${key}",
-    over="graph.train",
     entries=_entries,
-    params=(EXPERIMENT, shared.PROFILE),
+    params=(EXPERIMENT, guidance.PROMPT, shared.PROFILE),
+    selectors=guidance.SELECTORS,
     inputs=(
-        Input("data/guides/${key}/${item.corpus}/${item.degradation}.json", Read.GUIDE),
         shared.HR_CLIPS,
-        shared.LR_CLIPS,
-        Input("data/trained/${item.start}", Read.WEIGHTS),
+        _STORED_LR,
+        guidance.PRIORS,
+        START,
         shared.NETWORK_CODE,
         shared.PROFILE_CODE,
     ),

@@ -74,4 +74,4 @@ def _command(params: Params, cell: Cell) -> str:
         cell.corpus in suite.corpora and cell.degradation in suite.degradations for suite in suites
     ):
         return f"vsr repro {cell.method}"
-    return f"vsr repro {params.stage('score', cell.method, cell.corpus, cell.degradation)}"
+    return f"vsr repro score@{cell.method}-{cell.corpus}-{cell.degradation}"

@@ -14,11 +14,10 @@ from functools import partial
 from pathlib import Path
 
 from pipelines.params import External, Params
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.disk import digests, ownership
 from pipelines.support.disk.atomic import atomic_folder
 
-GUIDES = Path("data/guides")
 COMMAND = "command.json"
 """The file with the hash of the command, beside the pairs' files. Measurements depend on it."""
 
@@ -55,7 +54,7 @@ def search_path() -> str:
 
 
 def record(params: Params, name: str, root: Path) -> None:
-    """Write hashes of an external method's inputs to `data/guides/<name>`, for DVC to depend on.
+    """Write hashes of an external method's inputs to `data/tools/<name>`, for DVC to depend on.
 
     Each tested pair gets a file with the sha256 of the method's results, or of its program and the
     files and folders that its command names. If nothing has changed, the folder is not touched.
@@ -74,7 +73,7 @@ def record(params: Params, name: str, root: Path) -> None:
                         {file.relative_to(folder).as_posix(): sha256(file) for file in files}
                     )
                 texts[Path(corpus, f"{degradation}.json")] = text
-    out = root / GUIDES / name
+    out = root / layout.TOOLS / name
     if texts != {file.relative_to(out): file.read_text() for file in out.rglob("*.json")}:
         ownership.reserve(root, out, partial(ownership.named_like, rf"{COMMAND}|[^/]+/[^/]+\.json"))
         with atomic_folder(out) as building:
@@ -91,7 +90,7 @@ def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -
     folder = working_folder(external, root)
     hashes = {}
     # These folders, and so their parents, change with every run and are not hashed.
-    changing = [place.resolve() for place in (root / GUIDES, folder)]
+    changing = [place.resolve() for place in (root / layout.TOOLS, folder)]
     for index, word in enumerate(external.words):
         program = shutil.which(word, path=search_path()) if index == 0 and "/" not in word else None
         for key, named in [(word, program)] if program else _named_paths(word, folder):

@@ -181,7 +181,8 @@ def _fingerprint_profile(method: str, profile: params.Profile, root: Path) -> di
     training = profile.training
     if training and (training.inherits or training.within_shots is not None):
         ignored = settings.idle(vars(training), prefix="")
-        fingerprint[_METHODS] = training.model_dump_json(exclude=ignored, exclude_defaults=True)
+        recipe = training.model_dump_json(exclude=ignored, exclude_defaults=True)
+        fingerprint[settings.INHERITED_TRAINING] = recipe
     return fingerprint | of_own_code.inside(profile, root)
 
 

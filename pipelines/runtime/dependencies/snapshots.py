@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from pipelines import params
+from pipelines.graph.settings import INHERITED_TRAINING, METHODS
 from pipelines.own_code import file_names, observed
 from pipelines.runtime.dependencies import fingerprints, imports, used_files
 from pipelines.support import checkout
@@ -27,7 +28,7 @@ _FOLDER = Path(".vsr/snapshots")
 _MAX_DATA_BYTES = 2**24
 """The size of all copied data files of one fingerprint. Every worker gets them."""
 
-_SETTINGS = {"params.yaml", params.FILES["methods"].as_posix()}
+_SETTINGS = {"params.yaml", METHODS, INHERITED_TRAINING}
 """The entries of fingerprints that hold settings which DVC does not track, and no file."""
 
 Entries = Mapping[str, str]

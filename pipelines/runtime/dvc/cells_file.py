@@ -23,7 +23,7 @@ from pipelines.graph.registry import kind_of
 from pipelines.graph.study import Study
 from pipelines.params import Params
 from pipelines.params.cells import Selection, select
-from pipelines.runtime.dvc import merging, sources
+from pipelines.runtime.dvc import merging, releases, sources
 from pipelines.support.checkout import CELLS
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
@@ -38,27 +38,28 @@ def is_used(root: Path) -> bool:
     return graph.is_file() and CELLS.name.encode() in graph.read_bytes()
 
 
-def refresh(root: Path, loaded: Params, targets: Iterable[str] = ()) -> bool:
+def refresh(root: Path, loaded: Params, words: Iterable[str] = ()) -> bool:
     """Bring cells.json up to date with params.yaml, and return whether its stages changed.
 
-    `targets` are the words of a command line. A word that names a stage which is not yet in the
+    `words` are those of a command line. A word that names a stage which is not yet in the
     graph adds that stage.
 
     Raises:
         VSRError: the file is damaged.
     """
-    if not is_used(root):
+    # An earlier release's files stay as they are, so that DVC reaches the stage that refuses them.
+    if not is_used(root) or releases.has_old_graph(root):
         return False
     merging.resolve(root)
-    present = selected(root, loaded).stages(loaded)
-    names = {target.rpartition(":")[2] for target in targets}  # DVC accepts `dvc.yaml:STAGE`
-    new = select(loaded, names).stages(loaded) & names - present
+    present = selected(root, loaded).stages()
+    names = {target.rpartition(":")[2] for target in words}  # DVC accepts `dvc.yaml:STAGE`
+    new = select(loaded, names).stages() & names - present
     for name in sorted(new):
         log.warning(
             f"{name} is now a part of the pipeline: to undo that, remove it from `targets` in "
             f"{CELLS}."
         )
-    # Without the key, a store that is asked for by name has all clips, as in earlier releases.
+    # Without the key, a store that is asked for by name has all clips.
     stores = [name for name in names if kind_of(name).unit is Unit.CLIP and not kind_of(name).role]
     whole = stores if loaded.cells != "named" else []
     return keep(root, loaded, [*new, *whole])
@@ -74,17 +75,22 @@ def keep(root: Path, loaded: Params, stages: Iterable[str]) -> bool:
     with filelock.FileLock(root / ".vsr" / "cells.lock"):
         old = _read(root)
         plain = select(loaded)
-        complete = {name for name in plain.stages(loaded) if not plain.stores.get(name)}
-        targets = {*old.get("targets", ()), *(name for name in stages if name not in complete)}
-        asked = _study(root, loaded, targets)
+        complete = {name for name in plain.stages() if not plain.stores.get(name)}
+        named = {*old.get("targets", ()), *(name for name in stages if name not in complete)}
+        asked = _study(root, loaded, named)
         new = NO_CELLS | {
             "cells": loaded.cells or "all",
-            "targets": sorted(targets & asked.selection.stages(loaded)),
-            "graph": _graph(root, asked),
+            "targets": sorted(named & asked.selection.stages()),
+            "graph": dvc_yaml.graph(asked),
         }
         if new != old:
             atomic.write(root / CELLS, f"{_text(new)}\n".encode())
     return new["graph"] != old.get("graph")
+
+
+def targets(root: Path) -> list[str]:
+    """The `targets` of cells.json. Raises `VSRError` if the file is damaged."""
+    return list(_read(root).get("targets", ()))
 
 
 def selected(root: Path, loaded: Params) -> Selection:
@@ -92,7 +98,7 @@ def selected(root: Path, loaded: Params) -> Selection:
 
     Raises `VSRError` if cells.json is damaged.
     """
-    return select(loaded, set(_read(root).get("targets", ())))
+    return select(loaded, targets(root))
 
 
 def study(root: Path, loaded: Params, stages: Iterable[str] = ()) -> Study:
@@ -100,7 +106,7 @@ def study(root: Path, loaded: Params, stages: Iterable[str] = ()) -> Study:
 
     Raises `VSRError` if cells.json is damaged.
     """
-    return _study(root, loaded, {*_read(root).get("targets", ()), *stages})
+    return _study(root, loaded, {*targets(root), *stages})
 
 
 def graph(root: Path, loaded: Params, stages: Iterable[str]) -> Mapping[str, object]:
@@ -108,7 +114,7 @@ def graph(root: Path, loaded: Params, stages: Iterable[str]) -> Mapping[str, obj
 
     Raises `VSRError` if cells.json is damaged.
     """
-    return _graph(root, study(root, loaded, stages))
+    return dvc_yaml.graph(study(root, loaded, stages))
 
 
 def _study(root: Path, loaded: Params, targets: Collection[str]) -> Study:
@@ -125,16 +131,6 @@ def _read(root: Path) -> dict[str, Any]:
         raise VSRError(
             f"{root / CELLS} is damaged ({error}): correct it, or delete it to have it written anew."
         ) from error
-
-
-def _graph(root: Path, asked: Study) -> Mapping[str, object]:
-    """The values that dvc.yaml needs for each stage, by group and key.
-
-    Raises:
-        VSRError: the workspace's dvc.yaml is older than the stage that computes a user's priors.
-    """
-    dvc_yaml.check_release(root / "dvc.yaml", asked)
-    return dvc_yaml.graph(asked)
 
 
 def _text(value: object, depth: int = 0) -> str:

@@ -66,6 +66,7 @@ class Stage:
         work: the folder for unfinished work.
         reusable: whether the run key determines the outputs. It does not for a stage that is
             `always_changed` or has `persist` outputs, which DVC's run cache leaves out too.
+        command: its command line.
         is_from_snapshot: whether it runs from a snapshot of the user's code and params, and DVC
             will record it with these.
     """
@@ -78,25 +79,13 @@ class Stage:
     outs: tuple[Path, ...]
     work: Path
     reusable: bool = True
+    command: str = ""
     is_from_snapshot: bool = False
 
     @property
     def inputs(self) -> dict[str, str]:
         """DVC's hashes of the stage's input data, without its code, keyed by path."""
         return {path: value for path, value in self.hashes.items() if not _is_code(path)}
-
-
-def require(stage: Stage, dependency: str) -> None:
-    """Check that dvc.yaml lists a dependency of a stage, so that an edit of it is noticed.
-
-    Raises:
-        VSRError: it does not, because it is older than what the stage has to do.
-    """
-    if dependency not in stage.hashes:
-        raise VSRError(
-            f"{stage.name} reads {dependency}, but dvc.yaml is from an earlier release and does not "
-            "say so: run `vsr migrate`."
-        )
 
 
 def stage(name: str, root: Path) -> Stage:
@@ -165,7 +154,7 @@ def as_dvc_sees_it(name: str, root: Path) -> Stage:
     outlives = kind_of(name).unit is Unit.TRAINING and experiments.NAME in os.environ
     home = experiments.original(root) if outlives else root
     reusable = not dvc_stage.always_changed and not any(out.persist for out in dvc_stage.outs)
-    return Stage(name, root, key, params, hashes, outs, home / WORK / key, reusable)
+    return Stage(name, root, key, params, hashes, outs, home / WORK / key, reusable, dvc_stage.cmd)
 
 
 def output_hashes(begun: Stage) -> dict[str, str]:

@@ -7,6 +7,7 @@ import re
 from functools import cache
 from pathlib import Path
 
+from pipelines.graph.run import STAGE_CODE
 from pipelines.runtime.dvc.lockfile import GRAPH, LOCK, Entries, Entry, by_path, read
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
@@ -18,8 +19,6 @@ CURRENT = checkout.RELEASE
 
 _WRITTEN_BY = re.compile(rb"stages\.preflight\.code --release (\d+\.\d+)")
 
-TRAININGS = ("start@", "join@", "train@")
-
 
 def check_migrated(root: Path) -> None:
     """Refuse an unmigrated workspace, in which DVC would rerun every training.
@@ -29,13 +28,10 @@ def check_migrated(root: Path) -> None:
     """
     check_not_newer(root)
     text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
-    # A stage may still have the code of the last release, so that code alone shows nothing. Since
-    # 0.9, dvc.lock also names the release that wrote it.
-    earlier_code = released() if _names_earlier_release(text) else released(before="0.9")
-    old = any(
-        md5.encode() in text
-        for path, md5 in earlier_code
-        if path in (f"data/code/stages/{stage}.json" for stage in ("degrade", "start", "train"))
+    # Since 0.9, dvc.lock names the release that wrote it. Earlier ones are known by their code.
+    telling = [f"{STAGE_CODE}{stage}.json" for stage in ("degrade", "start", "train")]
+    old = _names_earlier_release(text) or any(
+        md5.encode() in text for path, md5 in released() if path in telling
     )
     if old or (b"path: stages/" in text and any(map(version, read(root).values()))):
         raise VSRError(
@@ -64,7 +60,7 @@ def check_not_newer(root: Path) -> None:
 def has_old_graph(root: Path) -> bool:
     """Whether dvc.yaml is that of an earlier release, which lacks stages and dependencies."""
     graph = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
-    is_before_0_9 = b"data/code/stages/degrade.json" in graph and not _WRITTEN_BY.search(graph)
+    is_before_0_9 = f"{STAGE_CODE}degrade.json".encode() in graph and not _WRITTEN_BY.search(graph)
     return is_before_0_9 or _names_earlier_release(graph)
 
 
@@ -72,6 +68,12 @@ def _names_earlier_release(text: bytes) -> bool:
     """Whether the text of dvc.yaml or dvc.lock says that an earlier release wrote it."""
     found = _WRITTEN_BY.search(text)
     return found is not None and _numbers(found[1].decode()) < _numbers(CURRENT)
+
+
+def of_lock(entries: Entries) -> str | None:
+    """The release that wrote a dvc.lock, such as "0.10"; None for those before 0.9."""
+    found = _WRITTEN_BY.search(str(entries.get("code", {}).get("cmd")).encode())
+    return found[1].decode() if found else None
 
 
 def of_version(entries: Entries, wanted: int) -> Entries:
@@ -100,7 +102,8 @@ def version(entry: Entry) -> int | None:
 def released(before: str = CURRENT) -> frozenset[tuple[str, str]]:
     """The (path, DVC hash) of released code: 0.2's symlink folders, later releases' fingerprints.
 
-    Profiles and the recipes that users define are left out, and so are the releases from `before` on.
+    It has the releases up to 0.8 that came `before` the given one, without profiles and the recipes
+    that users define.
     """
     releases = json.loads(Path(__file__).with_name("released_code.json").read_text())
     known: set[tuple[str, str]] = set()
@@ -119,15 +122,10 @@ def stage_code(entry: Entry) -> set[tuple[str, str]]:
     return {
         (path, str(item.get("md5")))
         for path, item in by_path(entry, "deps").items()
-        if path.startswith("data/code/stages/")
+        if path.startswith(STAGE_CODE)
     }
 
 
 def is_before_cells(entry: Entry) -> bool:
     """Whether a release up to 0.6 wrote a dvc.lock entry."""
-    return is_before(entry, "0.7")
-
-
-def is_before(entry: Entry, release: str) -> bool:
-    """Whether a release before this one, such as "0.9", wrote a dvc.lock entry."""
-    return bool(version(entry) or stage_code(entry) & released(before=release))
+    return bool(version(entry) or stage_code(entry) & released(before="0.7"))

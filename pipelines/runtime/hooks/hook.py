@@ -37,7 +37,6 @@ def prepare(root: Path, words: Sequence[str]) -> None:
     Errors are left to the stages `code` and `source`, which meet them again, so that commands such
     as `dvc checkout` still work with an invalid params.yaml.
     """
-    remote_config.remove_stray_verify(root)
     if not cells_file.is_used(root):
         return
     given = set(words)

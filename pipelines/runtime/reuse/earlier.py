@@ -17,10 +17,9 @@ from pathlib import Path
 from typing import TypeVar
 
 from pipelines.clips.storage.spans import Span
-from pipelines.clips.store import Store
+from pipelines.clips.store import MANIFEST, Store
 from pipelines.graph.key import Key
 from pipelines.graph.run import Run, folder_of
-from pipelines.priors.guides import MANIFEST
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.reuse import clip_sources
@@ -111,7 +110,6 @@ def supersede_if_forced(stage: Stage) -> None:
     """
     if settings.FORCED.get():
         work, key = _open(stage)
-        # The running stage does not know its command line, so options do not count here.
         runs = work.index.with_code_of(key)
         work.supersede([run for run in runs if work.keys.of(run).inputs == key.inputs])
 
@@ -191,7 +189,7 @@ def _open(stage: Stage, pull: bool = False) -> tuple[FinishedWork, Key]:
         if path.startswith("data/code/"):
             work.contents.add((stage.root / path).read_bytes())
     outs = {path.relative_to(stage.root).as_posix(): "" for path in stage.outs}
-    return work, work.keys.of(Run("", stage.params, stage.hashes, outs))
+    return work, work.keys.of(Run(stage.command, stage.params, stage.hashes, outs))
 
 
 def _usable(work: FinishedWork, found: Iterable[Found]) -> Iterable[Found]:

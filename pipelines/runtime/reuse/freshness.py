@@ -11,7 +11,7 @@ from pathlib import Path
 from pipelines import params
 from pipelines.evaluation import results
 from pipelines.evaluation.results import Cell
-from pipelines.runtime.dvc import cells_file
+from pipelines.runtime.dvc import cells_file, releases
 from pipelines.runtime.reuse import workspace
 from pipelines.runtime.reuse.today import Today
 
@@ -31,6 +31,9 @@ def load_results(root: Path) -> list[Cell]:
     cells = results.load(root / "results")
     if not cells or not cells_file.is_used(root) or not (root / ".dvc").is_dir():
         return cells
+    if releases.has_old_graph(root):
+        reason = "an earlier release made it, and `vsr migrate` has not run"
+        return [cell.model_copy(update={"outdated": reason}) for cell in cells]
     root = root.resolve()
     today = workspace.today(root, workspace.FinishedWork(root))
     writers: dict[str, list[str]] = {}
@@ -38,15 +41,15 @@ def load_results(root: Path) -> list[Cell]:
         for path in run.outs:
             writers.setdefault(path, []).append(stage)
 
-    def reason(path: str) -> str | None:
+    def why(path: str) -> str | None:
         return _why_outdated(today, path, workspace.dvc_hash(root, path), writers.get(path, []))
 
     marked = []
     for cell in cells:
         folder = f"results/{cell.method}/{cell.corpus}"
-        if of_scores := reason(f"{folder}/{cell.degradation}"):
+        if of_scores := why(f"{folder}/{cell.degradation}"):
             cell = cell.model_copy(update={"outdated": of_scores})
-        elif (cell.cost or cell.timing) and (of_cost := reason(f"{folder}/{results.MEASURED}")):
+        elif (cell.cost or cell.timing) and (of_cost := why(f"{folder}/{results.MEASURED}")):
             note = f"its cost is outdated ({of_cost}): run `vsr repro {cell.method}`"
             notes = (*cell.notes, note)
             cell = cell.model_copy(update={"cost": None, "timing": None, "notes": notes})
@@ -71,8 +74,7 @@ def without_outdated(cells: list[Cell], loaded: params.Params) -> list[Cell]:
 def _why_outdated(today: Today, path: str, md5: str | None, writers: list[str]) -> str | None:
     """Why the result at `path`, which has the hash `md5`, is outdated; None if it is current.
 
-    `writers` are the stages of dvc.lock with that output. There are several after a baseline has
-    become an experiment of the same name.
+    `writers` are the stages of dvc.lock with that output.
     """
     reason: str | None = "dvc.lock does not record it"
     for stage in writers:

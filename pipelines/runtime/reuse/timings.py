@@ -70,4 +70,7 @@ def _key(stage: Stage, shapes: Mapping[str, object]) -> Key:
         "threads": all_threads(),
     }
     inputs = {"shapes": json.dumps(shapes, sort_keys=True), "machine": json.dumps(machine)}
-    return replace(earlier.key_of(stage), inputs=inputs)
+    key = earlier.key_of(stage)
+    # `shapes` has the one scale of this timing, so the stage's other scales do not count.
+    settings_used = {name: value for name, value in key.settings.items() if name != "scales"}
+    return replace(key, settings=settings_used, inputs=inputs)

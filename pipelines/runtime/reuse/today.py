@@ -12,11 +12,10 @@ from dataclasses import replace
 from functools import cache
 from typing import Protocol
 
-from pipelines.graph.contents import Clips, Content, Guide, StoredClip, combined
+from pipelines.graph.contents import Clips, StoredClip
 from pipelines.graph.key import (
     CAPTIONS,
     PRIOR,
-    PROMPT,
     WEIGHTS,
     Key,
     changed_clips,
@@ -26,7 +25,7 @@ from pipelines.graph.key import (
 from pipelines.graph.kind import Role, Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import Run, folder_of
-from pipelines.priors import guides
+from pipelines.graph.stage_name import StageName
 from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.index import Index
 from pipelines.support.console.notes import briefly
@@ -57,12 +56,6 @@ class Files(Protocol):
         Returns None if this machine cannot tell, for example because the footage is elsewhere.
         """
 
-    def priors_and_prompt(self, path: str) -> tuple[list[str], str]:
-        """The paths of the priors' stores, and the prompt, that the guide at `path` names today."""
-
-    def reads_captions(self, path: str) -> bool:
-        """Whether the guide at `path` says today that its network reads captions."""
-
     def source_of(self, stage: str) -> str:
         """Where the footage of a stage `ingest` or `given` is, as params.yaml says it."""
 
@@ -72,7 +65,7 @@ class Files(Protocol):
     def notes(self, key: Key) -> clip_sources.Listing:
         """The clips that a finished run of `ingest` or `given` has read, given the run's key.
 
-        The result is empty if the run has left no note of them, see `footage.note`.
+        The result is empty if the run has left no note of them, see `clip_sources.note`.
         """
 
 
@@ -120,47 +113,10 @@ class Today:
 
     def _hash(self, path: str, recorded: str | None) -> str:
         """The hash that a dependency will have, given the one that dvc.lock has `recorded`."""
-        if path.startswith(guides.FOLDER):
-            priors, prompt = self.files.priors_and_prompt(path)
-            stores = {}
-            for prior in priors:
-                if maker := self.files.maker(prior):
-                    stores[prior] = self._outputs(maker)[prior]
-            if priors and len(stores) == len(priors):
-                return self._hash_of_guide(path, stores, prompt, recorded)
         if maker := self.files.maker(path):
             return self._outputs(maker)[path]
         # Footage in a bucket or on another machine counts as it was ingested.
         return self.files.hash_of(path) or recorded or self._contents.plan(f"{_NEW} {path}")
-
-    def _hash_of_guide(
-        self, path: str, stores: Mapping[str, str], prompt: str, recorded: str | None
-    ) -> str:
-        """Like `_hash`, for the guide at `path`.
-
-        The guide names the `prompt` and the priors. `stores` maps the path of each prior's store to
-        the hash that it will have.
-        """
-        hashes = list(stores.values())
-        captions = self.files.reads_captions(path)
-        manifests = list(filter(None, map(self._contents.manifest, hashes)))
-        if len(manifests) == len(stores):
-            return self._contents.add(guides.encode(list(stores), manifests, prompt, captions))
-        if any(map(self._contents.is_planned, hashes)):
-            priors: list[Content] = []
-            for store in hashes:
-                clips = self._contents.clips(store)
-                priors.append(store if clips is None else clips)
-            name = f"{_NEW} {' '.join(hashes)} {prompt}" + " captions" * captions
-            return self._contents.plan_guide(name, Guide(combined(priors), prompt, captions))
-        # The priors are current, but not on this machine. So the guide is current, unless the
-        # method has been given other priors.
-        of_method = guides.FOLDER + guides.cell_of(path)[0]
-        folders = {prior.partition("/lr/")[0] for prior in stores}  # data/priors/<prior>
-        for last_run in self.files.locked.values():
-            if recorded and of_method in last_run.outs and folders == set(last_run.inputs):
-                return recorded
-        return self._contents.plan(f"{_NEW} {path}")
 
     def _predict_outputs(self, stage: str) -> Mapping[str, str]:
         """The hash that each output of a stage will have, by path."""
@@ -278,27 +234,27 @@ class Today:
                 return f"the clips that {path} holds out changed"
             if role == CAPTIONS and (clips := changed_clips(before or {}, now)):
                 return f"the captions of its clips changed: {briefly(clips)}"
-            for maker in self._makers_of_input(path, role):
+            for maker in self._makers_of_input(stage, role):
                 if reason := self.reason(maker):
                     return reason
             if clips := changed_clips(before, now):
                 return f"its clips changed: {briefly(clips)}"
-            if path.startswith(guides.FOLDER):
-                what = role if role in (PRIOR, PROMPT) else "files"
-                return f"the {what} of {guides.cell_of(path)[0]} changed"
+            method = StageName(stage).keys[0]
+            if role in (PRIOR, "tool"):
+                return f"the {'files' if role == 'tool' else role} of {method} changed"
             return f"{path} changed"
         return "its captions were removed" if CAPTIONS in old.inputs else "its inputs changed"
 
     def _input_roles(self, stage: str) -> Iterator[tuple[str, str]]:
-        """Yield the path and the role of each input of a stage. Guides come last."""
+        """Yield the path and the role of each input of a stage."""
         run = self._defined(stage)
-        for path in sorted(run.inputs, key=lambda path: path.startswith(guides.FOLDER)):
+        for path in run.inputs:
             for role in self._keys.input(run, path):
                 yield path, role
 
-    def _makers_of_input(self, path: str, role: str) -> list[str]:
-        """The stages that compute an input. For a guide's priors, those are the priors' stages."""
-        paths = self.files.priors_and_prompt(path)[0] if role == PRIOR else [path]
+    def _makers_of_input(self, stage: str, role: str) -> list[str]:
+        """The stages that compute the inputs with a role. Only priors can be several."""
+        paths = [path for path, each in self._input_roles(stage) if each == role]
         return list(filter(None, map(self.files.maker, paths)))
 
     def _may_give_earlier_bytes(self, stage: str) -> bool:
@@ -329,7 +285,7 @@ class Today:
         """The roles of a stage's inputs that will be made again, but may come out as before."""
         roles = set()
         for path, role in self._input_roles(stage):
-            makers = self._makers_of_input(path, role)
+            makers = self._makers_of_input(stage, role)
             is_new = self._contents.is_planned(self._defined(stage).deps[path])
             if is_new and any(map(self.may_give_earlier_bytes, makers)):
                 roles.add(role)
@@ -352,7 +308,8 @@ def agree_except_in(roles: set[str], old: Key, new: Key) -> bool:
 
     A role is the name of an entry of `Key.inputs`, such as `data/lr`.
     """
-    for role in new.inputs.keys() - roles:
-        if without_test_clips(old.inputs.get(role, "")) != without_test_clips(new.inputs[role]):
+    for role in (old.inputs.keys() | new.inputs.keys()) - roles:
+        before, now = old.inputs.get(role, ""), new.inputs.get(role, "")
+        if without_test_clips(before) != without_test_clips(now):
             return False
     return True

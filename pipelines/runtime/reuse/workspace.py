@@ -12,10 +12,9 @@ from pipelines.graph.contents import Contents
 from pipelines.graph.key import Key, Keys
 from pipelines.graph.kind import Role
 from pipelines.graph.registry import kind_of, kind_writing
-from pipelines.graph.run import STAGE_CODE, Run
+from pipelines.graph.run import STAGE_CODE, Run, folder_of
 from pipelines.graph.stage_name import StageName
 from pipelines.own_code import observed
-from pipelines.priors import guides
 from pipelines.restoring.external import checksums
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, lockfile, sources
@@ -26,6 +25,7 @@ from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.today import Today
 from pipelines.runtime.storage import integrity
 from pipelines.runtime.storage.cache import Cache
+from pipelines.support import layout
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
 
@@ -142,20 +142,9 @@ class Workspace:
 
     def maker(self, path: str) -> str | None:
         # The outputs of these stages are computed here, which takes no time.
-        if path.startswith(("data/code/", "data/sources/", guides.FOLDER, "splits/")):
+        if folder_of(path) in (layout.CODE, layout.SOURCES, layout.TOOLS, layout.SPLITS):
             return None
         return self._definitions.maker(path)
-
-    def priors_and_prompt(self, path: str) -> tuple[list[str], str]:
-        method, *pair = guides.cell_of(path)
-        if method in self._loaded.externals:
-            return [], ""
-        priors = guides.priors_of(self._loaded, method, *pair)
-        return priors, guides.prompt_of(self._loaded, method, pair[0])
-
-    def reads_captions(self, path: str) -> bool:
-        method, corpus, _ = guides.cell_of(path)
-        return guides.reads_captions(self._loaded, method, corpus)
 
     def source_of(self, stage: str) -> str:
         return self._loaded.corpora[StageName(stage).key].source
@@ -182,22 +171,12 @@ class Workspace:
         if Path(path) == sources.checksum_file(name):
             checksum = sources.checksums(self._root, self._loaded, [name]).get(name)
             return self._contents.add(sources.content(checksum)) if checksum else None
-        if path.startswith(guides.FOLDER):
-            return self._contents.add(self._guide_from_disk(path))
-        if path in self._unlisted or (path.startswith("splits/") and self._must_choose(name)):
+        if folder_of(path) == layout.TOOLS:
+            self._record_external(Path(path).relative_to(layout.TOOLS).parts[0])
+            return self._contents.add((self._root / path).read_bytes())
+        if path in self._unlisted or (folder_of(path) == layout.SPLITS and self._must_choose(name)):
             return self._contents.plan(f"changed {path}")
         return dvc_hash(self._root, path)
-
-    def _guide_from_disk(self, path: str) -> bytes:
-        """Today's content of the guide at `path`, worked out from the files on disk.
-
-        This is for another tool's guide, and for one that names no prior that a stage computes.
-        """
-        method, *pair = guides.cell_of(path)
-        if method not in self._loaded.externals:
-            return guides.content(self._root, self._loaded, method, *pair)
-        self._record_external(method)
-        return (self._root / path).read_bytes()
 
     def _fingerprint(self, path: str) -> bytes:
         try:

@@ -19,7 +19,7 @@ from pipelines.support.disk.atomic import write
 
 
 def kind(stage: str) -> str:
-    """The kind of a stage, e.g. `restore` for `restore_baseline@bicubic-parallax-bi_x4`."""
+    """The kind of a stage, e.g. `restore` for `restore@bicubic-parallax-bi_x4`."""
     return StageName(stage).kind
 
 

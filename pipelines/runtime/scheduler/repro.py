@@ -124,7 +124,6 @@ def repro(
             Python, or the disk is too small.
     """
     targets = list(targets)
-    remote_config.remove_stray_verify(root)
     with ExitStack() as stack:
         lock = -1
         if not dry:
@@ -282,10 +281,8 @@ def _unscored_cells(
 ) -> list[str]:
     """The lines of the plan that name the cells among these stages which cannot have a score."""
     stages = todo | finished
-    scoring = kind_writing("results").name
-    cells = [
-        cell for cell in unscored.shown_cells(loaded) if loaded.stage(scoring, *cell) in stages
-    ]
+    scoring = kind_writing("results")
+    cells = [cell for cell in unscored.shown_cells(loaded) if scoring.stage(*cell) in stages]
     methods = loaded.networks_tested.keys() & {method for method, _, _ in cells}
     new = methods & {keys(stage)[0] for stage in todo if kind_of(stage).role is Role.CREATES}
     known = {}

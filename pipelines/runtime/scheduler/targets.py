@@ -66,7 +66,7 @@ def _stages_of(graph: Graph, methods: Mapping[str, list[str]], target: str) -> l
     """The stages of a target: a method, a stage, or a group such as `train`."""
     if target in methods:
         return methods[target]
-    stages = [stage for stage in graph if target in (stage, StageName(stage).group)]
+    stages = [stage for stage in graph if target in (stage, StageName(stage).kind)]
     if not stages:
         raise unknown("stage or method", target, [*graph, *methods])
     # The LR clips that come with a corpus need its footage too, which a cluster may lack.

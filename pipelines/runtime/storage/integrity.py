@@ -22,6 +22,7 @@ from pipelines.graph.run import hashes
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.repository import repository as repository
 from pipelines.runtime.storage.cache import Cache, has_md5, md5_of
+from pipelines.support import layout
 from pipelines.support.disk import atomic, checks
 from pipelines.support.disk.digests import files_below
 from pipelines.support.errors import VSRError
@@ -36,8 +37,8 @@ _REPAIRS = "repairs"
 
 
 _READ_OUTPUTS = (
-    *(f"data/{name}" for name in ("guides", "hr", "lr", "priors", "restored", "trained", "truth")),
-    "results",
+    *(layout.HR, layout.TRUTH, layout.LR, layout.PRIORS, layout.TRAINED, layout.RESTORED),
+    layout.RESULTS,
 )
 """The folders of the outputs that DVC can restore in place of running their stage."""
 

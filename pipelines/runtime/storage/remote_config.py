@@ -45,7 +45,7 @@ def require_verification(root: Path) -> list[str]:
     with suppress(ConfigError):  # DVC reports it
         config = Config(str(root / ".dvc"))
         for name in unverified(root):
-            level = _level_of_address(config, name)
+            level = level_of_address(config, name)
             if level is None:
                 elsewhere.append(name)
                 continue
@@ -60,26 +60,7 @@ def require_verification(root: Path) -> list[str]:
     return elsewhere
 
 
-def remove_stray_verify(root: Path) -> None:
-    """Delete sections of .dvc/config.local that have only `verify = true`, and no address.
-
-    Release 0.8 wrote them for global remotes. Once such a remote is removed, its section has no
-    address, and every command of DVC fails with "expected 'url'".
-    """
-    local = root / ".dvc" / "config.local"
-    if not local.is_file() or b"verify" not in local.read_bytes():
-        return
-    from dvc.config import Config, ConfigError
-
-    with suppress(ConfigError, OSError):  # DVC reports it
-        config = Config(str(root / ".dvc"), validate=False)
-        for name, options in config.load_one("local")["remote"].items():
-            if options == {"verify": "true"} and _level_of_address(config, name) is None:
-                with config.edit("local", validate=False) as edited:
-                    del edited["remote"][name]
-
-
-def _level_of_address(config: Config, remote: str) -> str | None:
+def level_of_address(config: Config, remote: str) -> str | None:
     """`repo` if .dvc/config has a remote's address, `local` for .dvc/config.local, else None."""
     for level in ("repo", "local"):
         if "url" in config.load_one(level)["remote"].get(remote, {}):

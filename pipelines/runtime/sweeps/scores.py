@@ -71,7 +71,7 @@ def _read(repo: Repo) -> dict[str, float | None]:
     scores: dict[str, float | None] = {}
     for stage in repo.index.stages:
         name = StageName(getattr(stage, "name", None) or "")
-        if not creates_by_training(name.group) or not stage.outs[0].hash_info:
+        if not creates_by_training(name.kind) or not stage.outs[0].hash_info:
             continue
         try:
             record = json.loads(repo.dvcfs.read_bytes(f"/{_NETWORKS}/{name.key}/model.json"))

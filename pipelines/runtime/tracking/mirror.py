@@ -15,7 +15,7 @@ from pipelines.graph.run import Run
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params
 from pipelines.runtime import branches, experiments, tracking
-from pipelines.runtime.dvc import former_run_keys, lineage, lockfile
+from pipelines.runtime.dvc import lineage, lockfile
 from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.tracking import curves, membership, projects, stage_runs
 from pipelines.runtime.tracking.connection import connect, translate_errors
@@ -25,6 +25,9 @@ from pipelines.training import saved_network
 from pipelines.workspace import costs
 
 log = logging.getLogger(__name__)
+
+MIGRATED_KEY = "vsr.migrated_key"
+"""The tag with a training's run key after `vsr migrate`. Its saved network names the original."""
 
 _STAGES = {
     METHODS: ("data/trained/{name}", "{name}"),
@@ -120,14 +123,14 @@ def _loggers(
             loggers[METHODS][record["run_key"]] = partial(
                 _log_training, stages[name], record, loaded
             )
-    scoring = registry.kind_writing("results").name
-    timing = registry.kind_writing(f"results/*/{results.MEASURED}").name
+    scoring = registry.kind_writing("results")
+    timing = registry.kind_writing(f"results/*/{results.MEASURED}")
     for cell in (cell for cell in cells if cell.applicable):
-        if stage := stages.get(loaded.stage(scoring, cell.method, cell.corpus, cell.degradation)):
+        if stage := stages.get(scoring.stage(cell.method, cell.corpus, cell.degradation)):
             loggers[EVALUATIONS][stage.run_key] = partial(
                 stage_runs.scores, stage, cell, cell.folder, loaded
             )
-        stage = stages.get(loaded.stage(timing, cell.method, cell.corpus))
+        stage = stages.get(timing.stage(cell.method, cell.corpus))
         if stage and cell.timing and (record := records.get(cell.method)):
             loggers[MEASUREMENTS].setdefault(
                 stage.run_key,
@@ -164,11 +167,9 @@ def _is_known(records: Records, experiment: str, tags: Mapping[str, str]) -> boo
     parts = {part: tags.get(f"vsr.{part}") for part in ("name", "corpus", "degradation")}
     for entry in records.with_output(output.format(**parts)):
         run = Run.from_entry(entry)
-        for kind in registry.all_kinds().values():  # DVC's run cache does not name the stage
-            stage = kind.stage(key.format(**parts))
-            former = former_run_keys.run_key(stage, former_run_keys.counted(run.params), run.deps)
-            if tags.get(tracking.RUN_KEY) in (former, run_key(stage, run)):
-                return True
+        stage = registry.kind_of_run(run).stage(key.format(**parts))
+        if run_key(stage, run) in (tags.get(tracking.RUN_KEY), tags.get(MIGRATED_KEY)):
+            return True
     return False
 
 

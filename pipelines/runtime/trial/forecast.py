@@ -191,13 +191,8 @@ def _size(root: Path, entry: lockfile.Entry) -> int:
 
 
 def _read_by(training: str, graph: Graph, estimates: Mapping[str, Estimate]) -> float:
-    """Estimate the bytes that a training reads: the outputs of the stages that it depends on.
-
-    A `guide` stage only names a prior, so the stages that the guide depends on count too.
-    """
-    guides = [need for need in graph[training] if registry.kind_of(need).writes("data/guides")]
-    priors = (graph[guide] for guide in guides)
-    return sum(estimates[need].size for need in graph[training].union(*priors) if need in estimates)
+    """Estimate the bytes that a training reads: the outputs of the stages that it depends on."""
+    return sum(estimates[need].size for need in graph[training] if need in estimates)
 
 
 def _cluster(jobs: int | None, schedules: Sequence[Schedule]) -> Cluster:

@@ -1,7 +1,13 @@
 """Upgrades a workspace of an older release without retraining (docs/upgrading.md).
 
-`plan.py` computes the new files, `journal.py` backs up the old ones and writes the new,
-`lock_update.py` converts dvc.lock, `corpus_records.py` the records of corpora, and `work.py` renames the folders of interrupted trainings.
+| file | what it does |
+|---|---|
+| `plan.py` | computes the new files, with `params1.py`, `params2.py`, `recorded.py` and `own_imports.py` |
+| `journal.py` | backs up the old files, and writes the new |
+| `lock_update.py` | converts dvc.lock, with `lock1.py` to `lock3.py`, `stage_names.py` and `corpus_records.py` |
+| `corrections.py`, `unread_priors.py` | outdate the results that an earlier release got wrong |
+| `work.py`, `finished_runs.py` | carry over interrupted trainings, MLflow's runs and final states |
+
 Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.
 """
 
@@ -11,8 +17,16 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 
-from pipelines.runtime.dvc import lockfile, releases, workspace_lock
-from pipelines.tools.migration import journal, lock_update, plan, work
+from pipelines.runtime.dvc import lockfile, workspace_lock
+from pipelines.tools.migration import (
+    dvc_config,
+    finished_runs,
+    journal,
+    lock_update,
+    plan,
+    stage_names,
+    work,
+)
 from pipelines.workspace import creation
 
 
@@ -38,12 +52,14 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
             return say("Nothing has changed: run `vsr migrate` without --dry.")
         backup = backup or journal.begin(root, planned)
         journal.apply(root, planned, backup)
+        dvc_config.remove_stray_verify(root)
         creation.ensure_repository(root)
         before = lockfile.read(backup)
-        made = [name for name, entry in before.items() if releases.is_before_cells(entry)]
-        outdated = lock_update.relock(root, planned.kept, work.interrupted(root).values(), made)
-        for line in work.carry_over(root, before, planned.fingerprints):
+        outdated = lock_update.relock(root, planned, before)
+        for line in work.carry_over(root, before, planned):
             say(line)
+        finished_runs.carry_over(root, before)
+        stage_names.remove_placeholders(root)
         journal.finish(backup)
     outdated += planned.edited
     say(

@@ -6,13 +6,16 @@ from pathlib import Path
 
 from pipelines.clips import places
 from pipelines.graph.kind import Unit
-from pipelines.graph.kinds.ingest import NO_SPLITS
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import hashes
 from pipelines.params import Footage, Params
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse import clip_sources, held_out, last_split, workspace
 from pipelines.runtime.storage.cache import md5_of
+from pipelines.support import layout
+
+_NO_SPLITS = f"{layout.CODE}/recipes/rendered.json"
+"""What `ingest` depended on in 0.9 and 0.10, if its corpus had no file in `splits/`."""
 
 
 def record_splits(root: Path, loaded: Params) -> list[str]:
@@ -38,9 +41,8 @@ def depend_on_splits(root: Path, loaded: Params) -> None:
     """Add the dependency on `splits/` to each `ingest` in dvc.lock that lacks it."""
     entries = lockfile.read(root)
     for name in _lacking_splits(entries, loaded):
-        has_hold_out = getattr(loaded.corpora[name], "hold_out", None)
-        path = held_out.file_of(name).as_posix() if has_hold_out else NO_SPLITS
-        if (root / path).is_file():
+        path = held_out.file_of(name).as_posix()
+        if getattr(loaded.corpora[name], "hold_out", None) and (root / path).is_file():
             entries[f"ingest@{name}"]["deps"].append(lockfile.item(path, md5_of(root / path)))
     lockfile.write(root, entries)
 
@@ -59,6 +61,6 @@ def _lacking_splits(entries: lockfile.Entries, loaded: Params) -> list[str]:
     names = []
     for name in loaded.corpora:
         deps = hashes(entries.get(f"ingest@{name}", {}), "deps")
-        if deps and deps.keys().isdisjoint([held_out.file_of(name).as_posix(), NO_SPLITS]):
+        if deps and deps.keys().isdisjoint([held_out.file_of(name).as_posix(), _NO_SPLITS]):
             names.append(name)
     return names

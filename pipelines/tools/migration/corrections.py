@@ -7,15 +7,12 @@ from pathlib import Path
 
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.degradations.draw import all_steps
-from pipelines.graph.kind import Unit
-from pipelines.graph.registry import kind_of
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Experiment, Params, Schedule, Training
 from pipelines.params.own_code import entries_in
 from pipelines.params.references import IN_STEP
 from pipelines.params.rising_rates import rate_rose
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import releases
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
@@ -26,10 +23,13 @@ _OUTDATED = digests.md5(b"a learning rate that rose towards final_rate")
 """A fingerprint's hash that no workspace has. Release 0.9 wrote it for its one correction."""
 
 
-def outdate_corrected(root: Path, loaded: Params, recorded: Entries, entries: Entries) -> None:
+def outdate_corrected(
+    root: Path, loaded: Params, recorded: Entries, entries: Entries, release: str | None
+) -> None:
     """Mark the converted `entries` of dvc.lock whose stages give another result today, in place.
 
     `recorded` are the entries before the conversion. Those that it left as they are stay current.
+    `release` has written them, see `releases.of_lock`.
     """
     has_flat_frames = cache(partial(_has_flat_frames, root, loaded))
     for name, entry in entries.items():
@@ -39,12 +39,13 @@ def outdate_corrected(root: Path, loaded: Params, recorded: Entries, entries: En
         stage = StageName(name)
         if any(dependency.get("md5") == _OUTDATED for dependency in old.get("deps", ())):
             outdate(entry)  # an earlier migration found that, and the stage has not run since
-        elif stage.kind == "score" and has_flat_frames(stage.keys[-2]):
+        elif (
+            stage.kind == "score"
+            and release != "0.10"
+            and has_flat_frames(stage.keys[-2])
+            or trains_differently(root, loaded, name, release)
+        ):
             outdate(entry)
-        elif kind_of(stage.group).unit is Unit.TRAINING:
-            before_0_9 = not old or releases.is_before(old, "0.9")
-            if trains_differently(root, loaded, name, before_0_9):
-                outdate(entry)
 
 
 def outdate(entry: Entry) -> None:
@@ -55,21 +56,12 @@ def outdate(entry: Entry) -> None:
             dependency["md5"] = _OUTDATED
 
 
-def changed_trainings(loaded: Params) -> set[str]:
-    """The stages whose learning rate rose in the releases up to 0.8; a function of release 0.9."""
-    return {stage for stage, recipe in costs.schedules(loaded).items() if rate_rose(recipe)}
-
-
-def trains_differently(root: Path, loaded: Params, stage: str, before_0_9: bool) -> bool:
-    """Whether a stage gives other weights today than in an earlier release.
-
-    Args:
-        before_0_9: whether that release is 0.8 or older.
-    """
+def trains_differently(root: Path, loaded: Params, stage: str, release: str | None) -> bool:
+    """Whether a stage gives other weights today than in an earlier `release`, None before 0.9."""
     recipe = costs.schedules(loaded).get(stage)
-    if recipe is None:
+    if recipe is None or release == "0.10":
         return False
-    if (before_0_9 and rate_rose(recipe)) or _scheduler_stood_still(recipe):
+    if (release is None and rate_rose(recipe)) or _scheduler_stood_still(recipe):
         return True
     if not isinstance(recipe, Training):
         return False

@@ -8,21 +8,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pipelines.clips import store
+from pipelines.graph.run import folder_of
 from pipelines.graph.stage_name import StageName
 from pipelines.params import RENDERED, Params
-from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.support import layout
 
 if TYPE_CHECKING:
     from dvc.output import Output
     from dvc.stage import PipelineStage
 
+TRAININGS = ("start@", "join@", "train@")
+"""The stages that the user is told about if they are outdated."""
+
 _KEPT = ("ingest", "degrade", "masks", "flows", "start", "join", "adopt", "train")
 """The stage groups whose outputs stay valid. The others are cheap to rerun or now write more."""
-
-_PLACEHOLDERS = ("data/guides/*/*/*.json", "data/lr/*/in_step", "data/trained/scratch")
-"""Dependencies of trainings that version 1 lacked or that the migration regenerates."""
 
 
 def renamed(stage: str) -> str:
@@ -54,8 +55,7 @@ def unchanged(entries: Entries, tree: Mapping[str, Any]) -> list[str]:
     }
 
     def is_unchanged(entry: Entry) -> bool:
-        # A training now depends on its masks only through its guide, so the converted entry cannot
-        # record their hash. Compare it here.
+        # The converted entry gets the present hash of its masks, so compare it here.
         masks_read = {
             path: dep["md5"]
             for path, dep in lockfile.by_path(entry, "deps").items()
@@ -69,14 +69,14 @@ def unchanged(entries: Entries, tree: Mapping[str, Any]) -> list[str]:
     return [
         renamed(name)
         for name, entry in old.items()
-        if StageName(renamed(name)).group in _KEPT and is_unchanged(entry)
+        if StageName(renamed(name)).kind in _KEPT and is_unchanged(entry)
     ]
 
 
 def moves(loaded: Params, root: Path) -> dict[str, str]:
     """Map the version 1 paths of mask and flow stores that have yet to move to their new paths."""
     places = {
-        f"data/{kind}/{entry.frames}/{name}": f"data/priors/{entry.prior}/{entry.frames}"
+        f"data/{kind}/{entry.frames}/{name}": f"{layout.PRIORS}/{entry.prior}/{entry.frames}"
         for kind, entries in (("masks", loaded.masks), ("flows", loaded.flows))
         for name, entry in entries.items()
     }
@@ -108,21 +108,6 @@ def convert(
     }
 
 
-def complete(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]) -> None:
-    """Add placeholder dependencies (guides, `in_step`, `scratch`) to the `kept` entries in place.
-
-    Call this after the placeholder stages have run, because their outputs are hashed.
-    """
-    for name in (name for name in kept if name in entries and name in stages):
-        recorded = lockfile.by_path(entries[name], "deps")
-        new = [
-            dep
-            for dep in stages[name].deps
-            if _is_placeholder(dep.def_path) and dep.def_path not in recorded and dep.exists
-        ]
-        entries[name]["deps"] += map(_current_item, new)
-
-
 def _convert_entry(entry: Entry, stage: PipelineStage) -> Entry:
     old_deps = lockfile.by_path(entry, "deps")
     old_outs = lockfile.by_path(entry, "outs")
@@ -130,14 +115,14 @@ def _convert_entry(entry: Entry, stage: PipelineStage) -> Entry:
     for dep in stage.deps:
         if hasattr(dep, "read_params"):
             values[dep.def_path] = dep.read_params()
-        elif fingerprints.is_fingerprint(Path(dep.def_path)):
+        elif folder_of(dep.def_path) in (layout.CODE, layout.PRIORS):
             deps += [_current_item(dep)] if dep.exists else []
-        elif dep.def_path in old_deps and not _is_placeholder(dep.def_path):
+        elif dep.def_path in old_deps:
             deps.append(old_deps[dep.def_path])
     for out in stage.outs:
         if out.def_path in old_outs:
             outs.append(old_outs[out.def_path])
-        elif StageName(stage.name).group == "ingest" and Path(out.def_path).name == RENDERED:
+        elif StageName(stage.name).kind == "ingest" and Path(out.def_path).name == RENDERED:
             # An empty store, as for any corpus without rendered LR clips.
             if not out.exists:
                 store.assemble(Path(out.fs_path), [], Path(out.fs_path))
@@ -145,10 +130,6 @@ def _convert_entry(entry: Entry, stage: PipelineStage) -> Entry:
         else:  # the one store of masks or flow, which has moved
             outs += [{**moved, "path": out.def_path} for moved in old_outs.values()]
     return {"cmd": stage.cmd, "deps": deps, "params": values, "outs": outs}
-
-
-def _is_placeholder(path: str) -> bool:
-    return any(Path(path).match(pattern) for pattern in _PLACEHOLDERS)
 
 
 def _current_item(file: Output) -> dict[str, object]:

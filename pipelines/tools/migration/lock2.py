@@ -6,9 +6,10 @@ Current fingerprints replace their dependencies on code. The hashes of data stay
 from __future__ import annotations
 
 import json
-from functools import cache
+from collections.abc import Collection
 from pathlib import Path
 
+from pipelines.graph.settings import INHERITED_TRAINING, METHODS
 from pipelines.graph.stage_name import StageName
 from pipelines.own_code import observed
 from pipelines.runtime.dependencies import fingerprints, used_files
@@ -18,25 +19,22 @@ from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.runtime.storage.cache import Cache
 from pipelines.support import checkout
 from pipelines.support.disk import digests
-from pipelines.tools.migration import params2
+from pipelines.tools.migration import params2, stage_names
 
 
-def convert(entries: Entries, root: Path, cache: Cache) -> Entries:
+def convert(entries: Entries, root: Path, cache: Cache, unedited: Collection[str]) -> Entries:
     """Return all entries, with those of earlier releases rewritten to depend on the current code.
 
     DVC then treats their outputs as up to date. The fingerprints in the workspace `root` must be
-    current.
+    current. `unedited` is `Plan.former_digests`.
     """
     released = releases.of_version(entries, 2) | of_released_code(entries)
-    converted = entries | {
-        name: _convert_entry(name, entry, root, cache) for name, entry in released.items()
-    }
-    # dvc.yaml gets today's commands, also for the stages whose code is still that of the release.
-    return converted | {
-        name: entry | {"cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1)}
-        for name, entry in converted.items()
-        if name in released or (released and releases.stage_code(entry))
-    }
+    converted = dict(entries)
+    for name, entry in released.items():
+        # A clone of the earlier release becomes a workspace of the installed package.
+        command = entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1)
+        converted[name] = _convert_entry(name, entry, root, cache, unedited) | {"cmd": command}
+    return converted
 
 
 def of_released_code(entries: Entries) -> Entries:
@@ -44,27 +42,19 @@ def of_released_code(entries: Entries) -> Entries:
 
     The report is left out, because it is cheap to regenerate.
     """
+    release = releases.of_lock(entries)
+    is_earlier = release not in (None, releases.CURRENT)
     released = {}
     for name, entry in entries.items():
-        for path, md5 in releases.stage_code(entry) & releases.released():
-            # The code of a small stage may not have changed since a release.
-            if name != "report" and md5 != _todays_md5(path):
-                released[name] = entry
+        code = releases.stage_code(entry)
+        if name != "report" and code and (is_earlier or code & releases.released()):
+            released[name] = entry
     # The fingerprint of a score with the workspace's own metrics is in no list. Such a score is as
     # old as the frames that it scored.
     for name, entry in entries.items():
         if name.startswith("score") and name.replace("score", "restore", 1) in released:
             released.setdefault(name, entry)
     return released
-
-
-@cache
-def _todays_md5(path: str) -> str | None:
-    """The MD5 of a stage's fingerprint in this release; None if it has no such stage."""
-    try:
-        return digests.md5(fingerprints.content(Path(path), checkout.CODE))
-    except FileNotFoundError:
-        return None
 
 
 def on_disk(root: Path) -> dict[str, str]:
@@ -86,10 +76,12 @@ def fingerprint(path: str) -> Path | None:
     return fingerprints.PARALLAX if path.rstrip("/") == params2.PARALLAX else None
 
 
-def _convert_entry(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
+def _convert_entry(
+    name: str, entry: Entry, root: Path, cache: Cache, unedited: Collection[str]
+) -> Entry:
     recorded = lockfile.by_path(entry, "deps")
     code = {*filter(None, map(fingerprint, recorded)), *_added_since(name, entry)}
-    edited = {path for path, dep in recorded.items() if _user_edited(dep, root, cache)}
+    edited = {path for path, dep in recorded.items() if user_edited(dep, root, cache, unedited)}
     code -= set(map(Path, edited))
     deps = [dep for path, dep in recorded.items() if not fingerprint(path) or path in edited]
     # A network or recipe that was deleted has no fingerprint.
@@ -101,7 +93,9 @@ def _convert_entry(name: str, entry: Entry, root: Path, cache: Cache) -> Entry:
     return params2.convert_values(entry) | {"deps": deps}
 
 
-def _user_edited(dep: dict[str, object], root: Path, cache: Cache) -> bool:
+def user_edited(
+    dep: dict[str, object], root: Path, cache: Cache, unedited: Collection[str]
+) -> bool:
     """Whether a user's network or inherited recipe differs from that of a recorded fingerprint.
 
     Such a stage stays outdated. The answer is no if DVC's cache has lost the fingerprint.
@@ -120,10 +114,11 @@ def _user_edited(dep: dict[str, object], root: Path, cache: Cache) -> bool:
     for file, digest in old.items():
         if file not in new and file.startswith(followed):
             continue
-        now = new.get(file, "")
+        # Up to 0.10, a profile's recipe had the name of its file.
+        now = new.get(file) or (file == METHODS and new.get(INHERITED_TRAINING)) or ""
         read = changed.get(file)
         # Up to 0.8, a profile's fingerprint had the digest of an inherited recipe, not its text.
-        if not file.startswith(ours) and digest not in (now, digests.of_text(now), read):
+        if not file.startswith(ours) and digest not in (now, digests.of_text(now), read, *unedited):
             return True
     return False
 
@@ -141,7 +136,7 @@ def _changed_reads(path: Path, entries: dict[str, str], root: Path) -> dict[str,
 
 def _added_since(name: str, entry: Entry) -> list[Path]:
     """The fingerprints that a stage did not depend on in all releases."""
-    stage = StageName(name)
+    stage = StageName(stage_names.renamed(name))
     if stage.kind in ("degrade", "score"):
         return [fingerprints.RECIPES / f"{stage.keys[-1]}.json"]
     if stage.kind == "start":
@@ -151,8 +146,6 @@ def _added_since(name: str, entry: Entry) -> list[Path]:
         for _, keys, value in lockfile.values(entry)
         if keys in (["experiments", stage.key], ["baselines", stage.key])
     ]
-    if stage.kind == "guide":
-        return [fingerprints.NETWORKS / f"{method['method']}.json" for method in methods]
     return [
         fingerprints.PROFILES / f"{method['method']}.{method['profile']}.json"
         for method in methods

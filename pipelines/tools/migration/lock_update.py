@@ -8,18 +8,20 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from contextlib import chdir, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
 from pipelines.graph.kinds.preflight import CODE
-from pipelines.graph.stage_name import StageName
-from pipelines.params.cells import prior_stages
+from pipelines.graph.kinds.report import REPORT
+from pipelines.graph.registry import kind_of
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, lockfile, releases
-from pipelines.runtime.storage.cache import Cache
+from pipelines.runtime.dvc.lockfile import Entries
+from pipelines.runtime.dvc.run_cache import Records
+from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import (
     corpus_records,
@@ -27,30 +29,25 @@ from pipelines.tools.migration import (
     lock1,
     lock2,
     lock3,
+    stage_names,
     unread_priors,
 )
+from pipelines.tools.migration.plan import Plan
 
 if TYPE_CHECKING:
     from dvc.repo import Repo
     from dvc.stage import PipelineStage
     from networkx import DiGraph
 
-_PLACEHOLDERS = ("scratch", "in_step", "guide")
-"""The groups of near-instant stages that trainings depend on, in dependency order."""
 
-
-def relock(
-    root: Path, kept: Collection[str], interrupted: Collection[str], made: Collection[str]
-) -> list[str]:
-    """Convert dvc.lock and run the placeholder stages that trainings depend on.
+def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
+    """Convert dvc.lock, and run the quick stages whose outputs the others depend on.
 
     It is safe to call again after an interruption.
 
     Args:
         root: the workspace.
-        kept: the version 1 stages whose outputs stay valid, from `lock1.unchanged`.
-        interrupted: the stages of unfinished trainings.
-        made: the stages that the earlier release ran.
+        before: the entries of dvc.lock before the migration began.
 
     Returns:
         The names of the finished training stages that are still outdated afterwards.
@@ -59,85 +56,60 @@ def relock(
         VSRError: DVC cannot read the stages, or one fails.
     """
     fingerprints.write(root)
-    recorded = lockfile.read(root)
-    with _repository(root) as repo:
-        entries = lock2.convert(recorded, root, Cache(repo, pull=False))
     loaded = params.load(root / "params.yaml")
+    recorded = lockfile.read(root)
+    work = FinishedWork(root)
+    entries = lock2.convert(recorded, root, work.cache, plan.former_digests)
+    entries = stage_names.convert(entries, root, loaded, work.contents)
     checksums = lock3.convert(entries, root, loaded)
-    # Earlier releases made all cells and splits. They stay, whatever params.yaml now selects.
-    cells_file.keep(root, loaded, made)
+    # Releases up to 0.6 made all cells and splits. They stay, whatever params.yaml now selects.
+    made = [name for name, entry in before.items() if releases.is_before_cells(entry)]
+    cells_file.keep(root, loaded, map(stage_names.renamed, [*made, *cells_file.targets(root)]))
     with _repository(root) as repo:
-        stages = _stages(repo)
-        graph = _without_tested_priors(repo.index.graph, stages, loaded)
-        entries = lock1.convert(entries, stages, kept)
-        corrections.outdate_corrected(root, loaded, recorded, entries)
-        entries.pop(CODE.name, None)  # it names the earlier release, and runs again below
-        unread_priors.convert(entries, root, loaded)
-        lockfile.write(root, entries)
-        trainings = [
-            stages[name]
-            for name in (*entries, *interrupted)
-            if name in stages and name.startswith(releases.TRAININGS)
-        ]
-        needed = {name for training in trainings for name in _upstream(graph, training)}
-        placeholders = [
-            name
-            for group in _PLACEHOLDERS
-            for name in stages
-            if name in needed and StageName(name).group == group
-        ]
-        # A guide is left out if its prior is still on a remote.
-        runnable = [
-            name
-            for name in placeholders
-            if all(dep.exists or dep.def_path.endswith("/none") for dep in stages[name].deps)
-        ]
+        entries = lock1.convert(entries, _stages(repo), plan.kept)
+    names = stage_names.former_names(recorded, loaded)
+    former = {name: recorded[names[name]] for name in names}
+    corrections.outdate_corrected(root, loaded, former, entries, releases.of_lock(before))
+    entries.pop(CODE.name, None)  # it names the earlier release, and runs again below
+    unread_priors.convert(entries, root, loaded)
+    lockfile.write(root, entries)
     with _repository(root) as repo:
         _cache_outputs(repo)
     splits = corpus_records.record_splits(root, loaded)
-    _reproduce(root, [CODE.name, *checksums, *splits, *runnable])
+    refreshed = [CODE.name, *checksums, *stage_names.tools(before, loaded)]
+    _reproduce(root, [*refreshed, *splits])
     corpus_records.depend_on_splits(root, loaded)
-    if kept:
-        entries = lockfile.read(root)
-        with _repository(root) as repo:
-            lock1.complete(entries, _stages(repo), kept)
-        lockfile.write(root, entries)
     corpus_records.note_sources(root)
     with _repository(root) as repo:
         stages = _stages(repo)
-        changed = {name for name in needed - {CODE.name, *checksums} if stages[name].changed()}
-        for name in (stage.name for stage in trainings if stage.name in entries.keys() - changed):
+        changed = _record_runs(root, repo, stages.keys() & entries.keys() - {*refreshed})
+        changed |= stages.keys() - lockfile.read(root).keys()
+        outdated = []
+        for name in stages.keys() & entries.keys():
+            is_training = name.startswith(lock1.TRAININGS)
+            if is_training and changed & _upstream(repo.index.graph, stages[name]):
+                outdated.append(name)
+    return sorted(outdated)
+
+
+def _record_runs(root: Path, repo: Repo, names: Collection[str]) -> set[str]:
+    """Keep the converted entries of these stages beyond their next run; return the stale ones.
+
+    An undone edit then finds the earlier result, and MLflow's run of it can be superseded.
+    """
+    stages, entries, records = _stages(repo), lockfile.read(root), Records(root)
+    stale = {name for name in names if stages[name].changed()}
+    for name in names:
+        if name not in stale:
             with chdir(root):  # the run cache looks for dvc.yaml there
-                repo.stage_cache.save(stages[name])  # so that an undone edit finds the training
-        return sorted(
-            stage.name
-            for stage in trainings
-            if stage.name in entries and changed & _upstream(graph, stage)
-        )
+                repo.stage_cache.save(stages[name])
+        elif kind_of(name).is_result and name != REPORT.name:
+            records.supersede(entries[name])
+    return stale
 
 
 def _stages(repo: Repo) -> dict[str, PipelineStage]:
     return {stage.name: stage for stage in repo.index.stages if getattr(stage, "name", None)}
-
-
-def _without_tested_priors(
-    graph: DiGraph, stages: Mapping[str, PipelineStage], loaded: params.Params
-) -> DiGraph:
-    """Copy DVC's graph without the edges from an experiment's guide to the priors of other pairs.
-
-    A guide depends on all stores of its priors, but a training reads only those of its own pair. The
-    others may be new, and do not make it outdated.
-    """
-    pruned = graph.copy()
-    priors = prior_stages(loaded)
-    for name, experiment in loaded.experiments.items():
-        guide = stages.get(f"guide@{name}")
-        trained_on = experiment.corpus, experiment.degradation
-        for need in graph.successors(guide) if guide else ():
-            entry = priors.get(getattr(need, "name", ""))
-            if entry and (entry.corpus, entry.degradation) != trained_on:
-                pruned.remove_edge(guide, need)
-    return pruned
 
 
 def _upstream(graph: DiGraph, stage: PipelineStage) -> set[str]:

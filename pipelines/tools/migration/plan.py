@@ -10,17 +10,19 @@ from typing import Any
 import yaml
 
 from pipelines import params
-from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.dependencies import syntax
+from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.dvc.lockfile import GRAPH
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import (
     lock1,
     lock2,
+    own_imports,
     params1,
     params2,
     recorded,
-    releases,
+    stage_names,
     unread_priors,
 )
 from pipelines.tools.migration.params1 import PARAMS
@@ -29,6 +31,7 @@ from pipelines.workspace import templates, yaml_editor
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))
 _GONE = re.compile(r"train_(guided|any_scale)|evaluate(_guided|_any_scale|_baseline)?")
 """Stages of version 1 that dvc.yaml no longer has."""
+_FORMER_VARS = ("baselines", "externals", "flows", "joins", "latents", "masks", "starts")
 
 
 @dataclass(frozen=True)
@@ -42,6 +45,8 @@ class Plan:
         edited: the version 1 trainings that are not kept, because their inputs have changed.
         changes: one line per change, to show to the user.
         fingerprints: the MD5 of each fingerprint before the migration, keyed by path.
+        former_digests: the digest of each source file in `files` as it was. A training that has
+            recorded one of them is not outdated by the rewriting of that file.
     """
 
     files: dict[str, str]
@@ -50,6 +55,7 @@ class Plan:
     edited: list[str]
     changes: list[str]
     fingerprints: dict[str, str] = field(default_factory=dict)
+    former_digests: list[str] = field(default_factory=list)
 
 
 def make(root: Path) -> Plan | None:
@@ -126,7 +132,7 @@ def make(root: Path) -> Plan | None:
     edited = [
         name
         for name in map(lock1.renamed, v1_entries)
-        if name.startswith(releases.TRAININGS) and name not in kept
+        if name.startswith(lock1.TRAININGS) and name not in kept
     ]
     return Plan(files, moves, kept, edited, changes)
 
@@ -145,6 +151,7 @@ def _additions(root: Path, released: int) -> Plan | None:
         yaml.load(shipped[GRAPH], yaml.CSafeLoader)["stages"].keys()
         - _read(root / GRAPH)[1].get("stages", {}).keys()
     )
+    texts |= _own_networks(root)
     # Converted entries have today's commands, which differ from those of an old clone.
     if new_stages or released or releases.has_old_graph(root):
         texts |= _other_files(root, shipped)
@@ -159,7 +166,9 @@ def _additions(root: Path, released: int) -> Plan | None:
         files[str(PARAMS)] = corrected
         changes += lines
     changes += [f"dvc.lock: {released} stages count as made by today's code"] * bool(released)
-    return Plan(files, {}, [], [], changes, lock2.on_disk(root)) if changes else None
+    sources = [root / file for file in files if file.endswith(".py") and (root / file).is_file()]
+    former = [syntax.read(file.read_bytes(), file.stem, False).digest for file in sources]
+    return Plan(files, {}, [], [], changes, lock2.on_disk(root), former) if changes else None
 
 
 def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
@@ -173,25 +182,54 @@ def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
         if lacking := [line for line in shipped[file].splitlines() if line not in lines]:
             texts[file] = "\n".join([*lines, *lacking, ""])
     if GRAPH not in texts:
-        graph = shipped[GRAPH]
-        old, tree = _read(root / GRAPH)
-        known = yaml.load(graph, yaml.CSafeLoader)["stages"]
-        for name in (
-            name
-            for name in tree.get("stages", ())
-            if name not in known and not _GONE.fullmatch(name)
-        ):
-            graph = yaml_editor.with_entry(
-                graph, ["stages"], yaml_editor.entry_of(old, ["stages", name])
-            )
-        texts[GRAPH] = graph
+        texts[GRAPH] = _with_users_additions(shipped[GRAPH], root / GRAPH)
     return texts
 
 
-def _own_networks(root: Path) -> dict[Path, str]:
-    """The source of each network that the user added to an old clone's `models/`, by its new path.
+def _with_users_additions(graph: str, old_file: Path) -> str:
+    """Add to the text of today's dvc.yaml the stages, variables and plots that a user has added.
 
-    They are copied to `networks/`, because the clone's own code no longer runs.
+    Raises:
+        VSRError: one of the user's stages has a name that today's pipeline needs.
+    """
+    old, tree = _read(old_file)
+    ours = yaml_editor.values_of(graph)
+    for name, definition in tree.get("stages", {}).items():
+        has_our_name = (
+            name in ours["stages"] or _GONE.fullmatch(name) or stage_names.GONE.fullmatch(name)
+        )
+        if has_our_name and "stages." in str(definition):
+            continue
+        if name in ours["stages"]:
+            raise VSRError(
+                f"{old_file} has a stage `{name}` of your own, but the pipeline needs that name: "
+                "rename it there and in dvc.lock, and run `vsr migrate` again."
+            )
+        graph = yaml_editor.with_entry(
+            graph, ["stages"], yaml_editor.entry_of(old, ["stages", name])
+        )
+    values = yaml_editor.values_of(graph)
+    for section in tree.keys() - {"stages"}:
+        if section not in ours:
+            values[section] = tree[section]
+            continue
+        known = {*map(_name_of, ours[section]), *_FORMER_VARS}
+        values[section] += [item for item in tree[section] if _name_of(item) not in known]
+    return (
+        graph if values == yaml_editor.values_of(graph) else yaml_editor.with_values(graph, values)
+    )
+
+
+def _name_of(item: str | dict[str, Any]) -> str:
+    """The path or the first key of an item of `vars`, `metrics` or `plots`."""
+    return item if isinstance(item, str) else next(iter(item))
+
+
+def _own_networks(root: Path) -> dict[Path, str]:
+    """The new source of the user's networks that must move or be rewritten, by their new paths.
+
+    Those that the user added to an old clone's `models/` are copied to `networks/`, because the
+    clone's own code no longer runs.
     """
     texts = {}
     for file in sorted((root / "models").glob("*.py")):
@@ -201,7 +239,10 @@ def _own_networks(root: Path) -> dict[Path, str]:
             and not (root / new).exists()
             and "@register(" in _text(file)
         ):
-            texts[new] = _text(file)
+            texts[new] = own_imports.rewritten(_text(file))
+    for file in sorted((root / checkout.NETWORKS).rglob("*.py")):
+        if b"models.parts" in file.read_bytes():
+            texts[file.relative_to(root)] = own_imports.rewritten(_text(file))
     return texts
 
 

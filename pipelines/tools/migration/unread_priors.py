@@ -5,17 +5,17 @@ Such a prior had no effect on the weights, so the training stays current without
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from pipelines.graph.run import folder_of
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params
 from pipelines.params.references import NO_PRIOR
-from pipelines.priors import guides
-from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.scheduler import traits
-from pipelines.support.disk import digests
+from pipelines.support import layout
 from pipelines.tools.migration.params1 import PARAMS
 from pipelines.workspace import yaml_editor
 
@@ -52,7 +52,7 @@ def convert(entries: Entries, root: Path, loaded: Params) -> None:
     """
     for stage, entry in entries.items():
         name = StageName(stage).key
-        if StageName(stage).group != "train" or name not in loaded.experiments:
+        if StageName(stage).kind != "train" or name not in loaded.experiments:
             continue
         recorded = entry.get("params", {}).get(str(PARAMS), {}).get(f"experiments.{name}", {})
         had_prior = recorded.get("prior", NO_PRIOR) != NO_PRIOR
@@ -61,10 +61,8 @@ def convert(entries: Entries, root: Path, loaded: Params) -> None:
             continue
         # With another method or profile the stage stays outdated, because its other params differ.
         recorded["prior"] = NO_PRIOR
-        guide = guides.encode([], [], guides.prompt_of(loaded, name, experiment.corpus))
-        for path, dependency in lockfile.by_path(entry, "deps").items():
-            if path.startswith(guides.FOLDER):
-                dependency.update(md5=digests.md5(guide), size=len(guide))
+        entry["cmd"] = re.sub(r" --priors \S+", "", entry["cmd"])
+        entry["deps"] = [each for each in entry["deps"] if folder_of(each["path"]) != layout.PRIORS]
 
 
 def _takes_no_prior(root: Path, loaded: Params, method: str) -> bool:

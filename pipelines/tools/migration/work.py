@@ -1,21 +1,28 @@
-"""Renames the work folders of interrupted version 2 and 3 trainings to their new run keys."""
+"""Renames the work folders of interrupted trainings to their new run keys."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
 from pipelines import params
 from pipelines.graph.kind import Unit
-from pipelines.graph.kinds.preflight import CODE
+from pipelines.graph.kinds import guidance
 from pipelines.graph.registry import kind_of
+from pipelines.graph.run import Run, folder_of, hashes
+from pipelines.graph.stage_name import StageName
 from pipelines.runtime import tracking
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import former_run_keys, lineage, lockfile, releases
+from pipelines.runtime.dvc import lineage, lockfile, releases
 from pipelines.runtime.dvc.lockfile import Entries
+from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.support import layout
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
-from pipelines.tools.migration import corrections, lock2
+from pipelines.tools.migration import corrections, former_run_keys, lock2, stage_names
+from pipelines.tools.migration.plan import Plan
 
 
 def interrupted(root: Path) -> dict[Path, str]:
@@ -29,7 +36,7 @@ def interrupted(root: Path) -> dict[Path, str]:
     }
 
 
-def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Iterator[str]:
+def carry_over(root: Path, before: Entries, plan: Plan) -> Iterator[str]:
     """Give interrupted trainings their new run keys, so that they resume after the migration.
 
     The work folder is renamed and the MLflow run retagged only if params and data are unchanged.
@@ -38,14 +45,12 @@ def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Itera
     Args:
         root: the workspace.
         before: the entries of dvc.lock before the migration.
-        written: the MD5 of each fingerprint before the migration, keyed by path.
 
     Raises:
         VSRError: MLflow does not answer.
     """
     loaded = params.load(root / "params.yaml")
-    # Since 0.9, the command of the stage `code` names the release.
-    before_0_9 = "--release" not in str(before.get(CODE.name, {}).get("cmd"))
+    release = releases.of_lock(before)
     for folder, name in interrupted(root).items():
         try:
             stage = lineage.stage(name, root)
@@ -54,9 +59,9 @@ def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Itera
             continue
         if (
             folder != stage.work
-            and not corrections.trains_differently(root, loaded, name, before_0_9)
+            and not corrections.trains_differently(root, loaded, name, release)
             and not stage.work.exists()
-            and folder.name in _old_keys(stage, before, written)
+            and folder.name in _old_keys(stage, before, plan)
         ):
             for run in tracking.find_runs(
                 "vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"
@@ -68,13 +73,13 @@ def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Itera
         yield f"{name}: the interrupted training {fate}"
 
 
-def _old_keys(stage: lineage.Stage, before: Entries, written: Mapping[str, str]) -> Iterator[str]:
+def _old_keys(stage: lineage.Stage, before: Entries, plan: Plan) -> Iterator[str]:
     """The run keys that earlier releases could have given a stage with these params and data."""
     from dvc.dependency import Dependency
     from dvc.repo import Repo
     from dvc.stage import Stage
 
-    known: set[tuple[str, object]] = {*releases.released(), *written.items()}
+    known: set[tuple[str, object]] = {*releases.released(), *plan.fingerprints.items()}
     known |= {
         (path, dep.get("md5"))
         for entry in before.values()
@@ -89,17 +94,51 @@ def _old_keys(stage: lineage.Stage, before: Entries, written: Mapping[str, str])
                 known.add(
                     (path, Dependency(Stage(repo, wdir=str(stage.root)), path).get_hash().value)
                 )
+    work = FinishedWork(stage.root)
     code = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
-    data = {path: value for path, value in stage.hashes.items() if Path(path) not in code}
+    candidates: dict[Path, list[tuple[str, str]]] = {path: [] for path in code}
+    for path, md5 in known:
+        recorded = lockfile.item(path, str(md5))
+        today = lock2.fingerprint(path)
+        if today not in candidates:
+            continue
+        if not lock2.user_edited(recorded, stage.root, work.cache, plan.former_digests):
+            candidates[today].append((path, str(md5)))
+    former = _as_with_placeholders(stage, before, work)
+    if former is None:
+        return
     without_profile = [path for path in code if path.parent != fingerprints.PROFILES]
-    # Release 0.4 added the profile to the key, and left out `validate_every`.
-    for paths, values in (
-        (code, former_run_keys.counted(stage.params)),
-        (without_profile, stage.params),
-    ):
-        for hashes in product(
-            *([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in paths)
-        ):
-            yield former_run_keys.run_key(
-                stage.name, values, data | {path: str(md5) for path, md5 in hashes}
-            )
+    for paths in (code, without_profile):  # release 0.4 added the profile
+        for chosen in product(*(candidates[path] for path in paths)):
+            deps = {**former.deps, **dict(chosen)}
+            yield from former_run_keys.of(stage.name, replace(former, deps=deps))
+
+
+def _as_with_placeholders(stage: lineage.Stage, before: Entries, work: FinishedWork) -> Run | None:
+    """A training with the params and the data that it had up to 0.10, and without its code.
+
+    Returns None if its priors or its prompt have changed since its guide was written.
+    """
+    name = StageName(stage.name)
+    if name.kind != "train":
+        return Run("", stage.params, stage.inputs, {})
+    outputs: dict[str, str] = {}
+    for entry in before.values():
+        outputs |= hashes(entry, "outs")
+    experiment = params.load(stage.root / "params.yaml").experiments[name.key]
+    pair = f"{experiment.corpus}/{experiment.degradation}"
+    path = f"{stage_names.GUIDES}/{name.key}/{pair}.json"
+    if not (stage.root / path).is_file():
+        return None
+    data = {path: digests.md5((stage.root / path).read_bytes())}
+    guides = stage_names.Guides(stage.root, outputs, work.contents)
+    guide = guides.read(path, data[path]) or {}
+    values = dict(stage.params["params.yaml"])
+    prompt = values.pop(guidance.PROMPT.at(corpus=experiment.corpus), None)
+    priors = {each: md5 for each, md5 in stage.inputs.items() if folder_of(each) == layout.PRIORS}
+    if (guides.priors(guide), guide.get("prompt")) != (priors, prompt):
+        return None
+    for read in f"{layout.LR}/{pair}", f"{layout.TRAINED}/{experiment.start}":
+        data[read] = outputs.get(read, "")  # a placeholder, unless the next line replaces it
+    data |= {each: md5 for each, md5 in stage.inputs.items() if each not in priors}
+    return Run("", stage.params | {"params.yaml": values}, data, {})

@@ -16,6 +16,7 @@ from pathlib import Path
 from models.common.threads import limit_threads
 from pipelines import params
 from pipelines.evaluation import results
+from pipelines.graph.kinds.score import SCORE
 from pipelines.report.analysis import footage_ranking
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
@@ -74,10 +75,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
     _repro(
         root,
         environment,
-        [
-            loaded.stage("score", method, suite.corpora[0], suite.degradations[0])
-            for method in suite.methods
-        ],
+        [SCORE.stage(method, suite.corpora[0], suite.degradations[0]) for method in suite.methods],
     )
     cells = results.current(results.load(root / "results"))
     reported = (

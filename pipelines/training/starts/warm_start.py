@@ -43,7 +43,7 @@ class Beginning(NamedTuple):
     """The names of the parameters that no checkpoint provided."""
 
 
-def begin_with(network: Network, folder: Path, strict: bool = True) -> Beginning:
+def begin_with(network: Network, folder: Path | None, strict: bool = True) -> Beginning:
     """Initialise a network in place from the trained networks in a folder, one after the other.
 
     If a trained network has the type of a submodule of `network`, such as its flow network, it is
@@ -55,6 +55,7 @@ def begin_with(network: Network, folder: Path, strict: bool = True) -> Beginning
     plain class are its own, and not those of its adapter.
 
     Args:
+        folder: None for a training from scratch.
         strict: if false, a module that differs gets those tensors that fit in name and shape.
 
     Raises:
@@ -68,7 +69,7 @@ def begin_with(network: Network, folder: Path, strict: bool = True) -> Beginning
     random: dict[str, str] = {}
     offered: dict[str, Frozen] = {}
     fresh: list[str] = []  # tensors of copied modules that keep their initial values
-    for origin in saved_network.origins(folder):
+    for origin in saved_network.origins(folder) if folder else ():
         source = networks.load(origin.weights)
         # A pipeline was chosen for its parts, so they replace those that another network of a join
         # brings along.

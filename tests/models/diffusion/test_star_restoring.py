@@ -363,9 +363,12 @@ def test_impossible_options(wrong: dict[str, Any]) -> None:
 
 
 def test_the_networks_that_get_prompts_are_those_that_take_them() -> None:
-    from pipelines.priors.guides import takes_prompt
+    from models.common.registry import network_class
+    from models.diffusion.prompted import Prompted
+    from pipelines.params import PROMPTED
 
-    assert set(filter(takes_prompt, models.names())) == {"star"}
+    prompted = {name for name in models.names() if issubclass(network_class(name), Prompted)}
+    assert prompted == {"star"} == set(PROMPTED)
 
 
 # ---------------------------------------------------------------- learning

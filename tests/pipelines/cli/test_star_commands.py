@@ -4,10 +4,8 @@ parts starts.
 
 from __future__ import annotations
 
-import json
 import re
 import shutil
-from argparse import Namespace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -25,12 +23,14 @@ from models.common.frozen import Frozen, Source
 from models.common.repeats import alike
 from models.diffusion.star import star_release
 from pipelines import params
+from pipelines.graph.kinds import guidance
+from pipelines.graph.study import Study
 from pipelines.restoring import forecast
 from pipelines.restoring.cost import cost
 from pipelines.restoring.meta_counters import work
 from pipelines.restoring.pair_worker import Restore
 from pipelines.training import experiment
-from stages import guide, restore
+from stages import restore
 from tests.support.front_door import Vsr, error
 from tests.support.moving import black_store, picture
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
@@ -138,9 +138,7 @@ def test_a_network_without_text_refuses_a_prompt(vsr: Vsr, released: Path) -> No
 # ---------------------------------------------------------------- stages
 
 
-def test_only_the_guides_of_star_on_its_corpus_have_the_prompt(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_only_star_on_its_corpus_depends_on_the_prompt() -> None:
     corpora = {
         name: params.TestSet(kind="vid4", source=name, prompt=text)
         for name, text in (("city", "a city"), ("any", None))
@@ -152,21 +150,16 @@ def test_only_the_guides_of_star_on_its_corpus_have_the_prompt(
     loaded = params.load().model_copy(
         update={"corpora": corpora, "baselines": baselines, "experiments": {}}
     )
-    monkeypatch.setattr(guide.params, "load", lambda: loaded)
-    monkeypatch.setattr(guide, "begin", lambda name: (None, loaded))
-    monkeypatch.setattr(guide, "end", lambda stage: None)
-    monkeypatch.setattr(guide, "data", tmp_path.joinpath)
-    for method in baselines:
-        guide.run(Namespace(method=method))
     found = {
-        file.parts[-3:-1]: json.loads(file.read_text())
-        for file in tmp_path.glob("guides/*/*/bi_x4.json")
+        (method, corpus): (
+            guidance.values(Study(loaded), method, corpus, "bi_x4")["prompt"],
+            loaded.prompt_for(method, corpus),
+        )
+        for method in baselines
+        for corpus in corpora
     }
-    nothing = {"prior": None, "sha256": None}
-    assert (
-        found.pop(("star", "city")) == nothing | {"prompt": "a city"}
-        and list(found.values()) == [nothing] * 3
-    )
+    assert found.pop(("star", "city")) == ("corpora.city.prompt", "a city")
+    assert list(found.values()) == [(None, "")] * 3
 
 
 @pytest.mark.slow
@@ -181,10 +174,9 @@ def test_the_stages_pass_the_prompt_on_and_say_what_they_need(
         experiment._with_prompt(lambda: SimpleNamespace(network=lively()), "a wall").network.prompt
         == "a wall"
     )
-    monkeypatch.setattr(restore, "data", tmp_path.joinpath)
     monkeypatch.delenv("RAY_ADDRESS", raising=False)
     monkeypatch.setenv("VSR_GPUS", "0")
-    restore._announce("mine", passes, lr, ["clip"])
+    restore._announce("mine", checkpoint, passes, lr, ["clip"])
     said = capsys.readouterr().out
     assert (
         said.startswith("mine, if one worker restores all clips:\n  star downloads nothing")

@@ -8,10 +8,12 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pipelines import params
 from pipelines.graph import dvc_yaml
 from pipelines.graph.kind import Read
 from pipelines.graph.registry import all_kinds, kind_of, kind_writing
 from pipelines.graph.run import Run
+from pipelines.graph.study import Study
 from pipelines.support import checkout
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -29,6 +31,26 @@ def test_an_installed_package_is_no_dependency():
 @pytest.mark.parametrize("kind", all_kinds().values(), ids=all_kinds())
 def test_every_kind_has_its_module(kind):
     assert ROOT.joinpath("stages", *kind.module.split(".")).with_suffix(".py").is_file()
+
+
+def test_a_stage_depends_only_on_what_it_reads():
+    loaded = params.load()
+    both = params.Baseline(method="seem_lite", profile="shipped", prior=["motion", "segments"])
+    loaded = loaded.model_copy(update={"baselines": loaded.baselines | {"both": both}})
+    graph = dvc_yaml.graph(Study(loaded))
+
+    def data(item):
+        paths = [item.get("lr"), item.get("checkpoint"), *item["priors"]]
+        return [path for path in paths if path and not path.startswith("data/code/")]
+
+    assert data(graph["train"]["basicvsr_bi"]) == ["data/lr/parallax/bi_x4"]
+    assert data(graph["train"]["ada_lite"]) == ["data/trained/ada_lite_fixed"]
+    assert data(graph["restore"]["bicubic-parallax-bi_x4"]) == []
+    guided = graph["restore"]["both-parallax-bd_x4"]
+    assert data(guided) == [
+        f"data/priors/{name}/lr/parallax/bd_x4" for name in ("segments", "motion")
+    ]
+    assert guided["options"] == " --priors segments,motion"
 
 
 def test_inputs_are_told_apart_by_their_paths():

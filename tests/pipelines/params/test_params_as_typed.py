@@ -110,7 +110,7 @@ def test_a_missing_encoder_is_named_before_any_stage(load, tmp_path, monkeypatch
 def test_skip_missing_passes_over_the_scores_of_a_metric_without_weights(load, monkeypatch):
     monkeypatch.setattr(weights, "local", lambda name: None)
     loaded = load(re.sub(r"metrics: \[psnr", "metrics: [lpips_squeeze, psnr", STARTER))
-    score = "score_baseline@bicubic-parallax-bi_x4"
+    score = "score@bicubic-parallax-bi_x4"
     (reason,) = readiness.missing(loaded, [score, "degrade@parallax-bi_x4"]).items()
     assert reason[0] == score and "vsr weights --download squeezenet1_1" in reason[1]
     with pytest.raises(VSRError, match="not all metrics can be computed here"):

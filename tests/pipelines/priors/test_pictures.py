@@ -258,21 +258,18 @@ def test_without_mlflow_no_work_starts(tmp_path: Path, monkeypatch: pytest.Monke
     assert tracking.uri() == "http://127.0.0.1:9"
 
 
-def test_flows_are_measured_where_the_corpus_has_exact_ones(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(flows_stage, "data", lambda *parts: tmp_path.joinpath(*parts, "store"))
+def test_flows_are_measured_where_the_corpus_has_exact_ones(tmp_path: Path) -> None:
     made = write(tmp_path / "made", {"a": [uniform((12, 16), (3, 4))] * 2}, (12, 16))
-    assert flows_stage.errors(made, "toy") == {}
+    assert flows_stage.errors(made, tmp_path / "truth" / "toy" / "store") == {}
     # At scale 4 and 4 HR pixels to the right, exact LR flow is (1, 0).
     write(tmp_path / "truth" / "toy", {"a": [uniform((48, 64), (4, 0))] * 2}, (48, 64))
     expected = np.hypot(2, 4)
-    found = flows_stage.errors(made, "toy")
+    found = flows_stage.errors(made, tmp_path / "truth" / "toy" / "store")
     assert found == pytest.approx({"endpoint_error": expected, "endpoint_error_visible": expected})
     write(tmp_path / "truth" / "odd", {"a": [uniform((30, 40), (4, 0))] * 2}, (30, 40))  # scale 2.5
-    assert flows_stage.errors(made, "odd") == {}
+    assert flows_stage.errors(made, tmp_path / "truth" / "odd" / "store") == {}
     write(tmp_path / "truth" / "other", {"b": [uniform((48, 64), (4, 0))] * 2}, (48, 64))
-    assert flows_stage.errors(made, "other") == {}
+    assert flows_stage.errors(made, tmp_path / "truth" / "other" / "store") == {}
     depth = {"depth": np.ones((48, 64), np.float32)}
     write(tmp_path / "truth" / "depth", {"a": [depth] * 2}, (48, 64))
-    assert flows_stage.errors(made, "depth") == {}
+    assert flows_stage.errors(made, tmp_path / "truth" / "depth" / "store") == {}

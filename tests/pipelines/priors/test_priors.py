@@ -25,8 +25,6 @@ from pipelines.runtime.tracking import priors
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import PairCrops
 from pipelines.training.batches.windows import Orientation
-from stages import common
-from stages.common import prior_store
 
 
 def test_lists_are_bounded_and_keep_the_order() -> None:
@@ -291,13 +289,12 @@ def _store(folder: Path, **parameters: Any) -> Store:
     ],
 )
 def test_records_say_which_prior_a_network_learnt_with(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, kind: str, model: dict[str, Any]
+    tmp_path: Path, name: str, kind: str, model: dict[str, Any]
 ) -> None:
     """The record of a prior has its settings, but not the crop of HR, which differs between
     corpora.
     """
-    monkeypatch.setattr(common, "data", tmp_path.joinpath)
-    store = prior_store(name, "lr/city/bi_x4")
+    store = tmp_path / "store"
     _store(store, **model, crop=[16, 16])
     assert priors.learnt_with(name, store, params.load()) == {
         "kind": kind,

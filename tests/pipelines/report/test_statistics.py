@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from argparse import Namespace
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +19,7 @@ from pipelines.support.errors import VSRError
 from pipelines.training.starts.warm_start import Beginning
 from stages import train as stage
 from tests.support import choices
+from tests.support.stage_stubs import job
 
 VALUES = st.lists(
     st.tuples(
@@ -235,14 +235,13 @@ def test_an_experiment_is_trained_with_its_own_seed(
 ) -> None:
     params = _params(basicvsr_bi_s1={"seed": 1})
     calls: list[tuple[Any, ...]] = []
-    monkeypatch.setattr(stage.params, "load", lambda: params)
     monkeypatch.setattr(
         "pipelines.training.experiment.begin_with", lambda *arguments: Beginning("", ())
     )
-    monkeypatch.setattr(stage, "begin", lambda name: (name, params))
+    monkeypatch.setattr(stage, "begin", lambda job: job.name)
     monkeypatch.setattr(stage, "end", lambda name: None)
     monkeypatch.setattr(stage, "train", lambda *arguments: calls.append(arguments))
-    stage.run(Namespace(experiment=name))
+    stage.run(job(f"train@{name}", tmp_path, params))
     ((_, _, build, schedule, _, record, *_),) = calls
     assert schedule.seed == build.args[2].seed == record["params"]["training.seed"] == seed
     assert schedule.iterations == record["params"]["training.iterations"]

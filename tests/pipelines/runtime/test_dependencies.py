@@ -39,7 +39,7 @@ def dependencies() -> dict[str, tuple[str, list[Path]]]:
         stage = stage.get("do", stage)
         module = stage["cmd"].split()[2].removeprefix("stages.")
         found[name] = (
-            module,
+            name if module == "${item.module}" else module,
             [
                 Path(path)
                 for path in stage["deps"]
@@ -72,11 +72,12 @@ def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage
         "start": {fingerprints.STARTS / "${key}.json"},
     }
     name = "${item.code}" if module in ("ingest", "score", "measure") else module
+    name = "${item.module}" if module == "restore" else name
     assert {*paths} - of_networks == {
         fingerprints.STAGES / f"{name}.json",
         *of_steps.get(module, ()),
     }
-    makes_networks = {"start", "train", "adopt", "guide"}
+    makes_networks = {"start", "train", "adopt"}
     assert bool(of_networks & {*paths}) == (module in makes_networks)
 
 

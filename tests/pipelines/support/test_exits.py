@@ -29,12 +29,14 @@ stages:
       cmd: python -m stages.ingest --corpus ${item}
       params: ["corpora.${item}"]
       outs: ["data/hr/${item}", "data/truth/${item}"]
-  scratch:
-    cmd: python -m stages.scratch
-    outs: [data/priors/none, data/trained/scratch]
+  adopt:
+    foreach: [bicubic]
+    do:
+      cmd: python -m stages.adopt --baseline ${item}
+      outs: ["data/trained/${item}"]
 """
 STAGE = (sys.executable, "-m", "stages.ingest", "--corpus", "parallax")
-SCRATCH = (sys.executable, "-m", "stages.scratch")
+ADOPT = (sys.executable, "-m", "stages.adopt", "--baseline", "bicubic")
 REPRO = (sys.executable, "-m", "pipelines.cli", "repro")
 REPORT = (sys.executable, "-m", "pipelines.cli", "report")
 DVC = (sys.executable, "-m", "pipelines.runtime.shortcuts.dvc_command", "repro")
@@ -277,7 +279,7 @@ def poor_disk(request: pytest.FixtureRequest, clone: Path) -> Iterator[tuple[Pat
 @pytest.mark.sampled(2)
 def test_a_full_or_read_only_disk(poor_disk: tuple[Path, str]) -> None:
     clone, told = poor_disk
-    assert told in error(clone, SCRATCH)
+    assert told in error(clone, ADOPT)
     if not (clone / "frames").exists():
         put(clone / "frames", moving(1))
     degrade = (

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-from argparse import Namespace
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -26,6 +25,7 @@ from stages import adopt
 from stages import start as starting
 from tests.support import choices
 from tests.support.moving import flow, hr_store, lr_store, training
+from tests.support.stage_stubs import job
 
 BASICVSR = {"channels": 4, "blocks": 1, "upsample_channels": 4}
 EDVR = {
@@ -204,14 +204,6 @@ def test_the_later_of_two_networks_wins(tmp_path: Path) -> None:
     check(network, of_flow, "spynet.")
 
 
-def scratch(folder: Path) -> Path:
-    """The output folder of `stages.scratch`."""
-    (folder / saved_network.RECORD).write_text(
-        json.dumps({"name": "scratch", "notes": [], "parts": []})
-    )
-    return folder
-
-
 def test_parameters_that_the_start_lacks_are_named(tmp_path: Path) -> None:
     """Without a training, they would stay random."""
     base, _ = made(tmp_path, "basicvsr", **BASICVSR)
@@ -222,11 +214,11 @@ def test_parameters_that_the_start_lacks_are_named(tmp_path: Path) -> None:
     assert set(begin_with(network, flow_network).missing) == expected
 
 
-def test_scratch_copies_nothing(tmp_path: Path) -> None:
+def test_scratch_copies_nothing() -> None:
     torch.manual_seed(0)
     network = models.create("basicvsr", **BASICVSR)
     before = {name: value.clone() for name, value in network.state_dict().items()}
-    assert begin_with(network, scratch(tmp_path))[:2] == (
+    assert begin_with(network, None)[:2] == (
         "its spynet begins at random",
         ("spynet",),
     )
@@ -246,7 +238,7 @@ def test_random_subnetworks_are_noted(tmp_path: Path, name: str) -> None:
         for part in ("edvr", "spynet", "vae", "ssr")
         if part in outermost
     ]
-    found = begin_with(network, scratch(tmp_path))
+    found = begin_with(network, None)
     assert found.note == "; ".join(expected) and len(found.random) == len(expected)
     assert ("spynet" in outermost) or "basicvsr" not in name.removeprefix("realbasicvsr")
 
@@ -358,10 +350,9 @@ def published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         weights.Weights("https://nowhere.example/", any_file, "Apache-2.0"),
     )
     for stage in (adopt, starting):
-        monkeypatch.setattr(stage, "begin", lambda name: (begun(name, tmp_path), params.load()))
+        monkeypatch.setattr(stage, "begin", lambda job: begun(job.name, tmp_path))
         monkeypatch.setattr(stage, "verify", lambda stage: None)
         monkeypatch.setattr(stage, "end", lambda stage: None)
-        monkeypatch.setattr(stage, "data", tmp_path.joinpath)
     return tmp_path
 
 
@@ -382,19 +373,19 @@ def publish(folder: Path, name: str, **options: Any) -> dict[str, Tensor]:
 
 
 STAGES = [
-    (adopt, "baseline", "frames_3", "frames_5"),
+    (adopt, "adopt", "frames_3", "frames_5"),
     (starting, "start", "start_frames_3", "start_frames_5"),
 ]
 
 
-@pytest.mark.parametrize(("stage", "argument", "fitting", "other"), STAGES)
+@pytest.mark.parametrize(("stage", "kind", "fitting", "other"), STAGES)
 def test_published_parameters_must_fit_the_network(
-    published: Path, stage: ModuleType, argument: str, fitting: str, other: str
+    published: Path, stage: ModuleType, kind: str, fitting: str, other: str
 ) -> None:
     state = publish(published, "edvr_m", **EDVR)
-    stage.run(Namespace(**{argument: fitting}))
-    check(models.load(published / "trained" / fitting / saved_network.WEIGHTS), state)
-    record = saved_network.read(published / "trained" / fitting)
+    stage.run(job(f"{kind}@{fitting}", published))
+    check(models.load(published / "data/trained" / fitting / saved_network.WEIGHTS), state)
+    record = saved_network.read(published / "data/trained" / fitting)
     assert (record["method"], record["network"]) == ("edvr_m", "edvr_m") and record["params"][
         "options.frames"
     ] == 3
@@ -402,22 +393,22 @@ def test_published_parameters_must_fit_the_network(
         VSRError,
         match=r"mine\.pth is a checkpoint of edvr_m with frames 3, not frames 5: choose other weights",
     ):
-        stage.run(Namespace(**{argument: other}))
+        stage.run(job(f"{kind}@{other}", published))
     publish(published, "basicvsr", **BASICVSR)
     with pytest.raises(
         VSRError, match=r"mine\.pth looks like a checkpoint of basicvsr, not of edvr_m"
     ):
-        stage.run(Namespace(**{argument: fitting}))
-    assert not (published / "trained" / other).exists()
+        stage.run(job(f"{kind}@{fitting}", published))
+    assert not (published / "data/trained" / other).exists()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("stage", "argument", "place"),
-    [(adopt, "baseline", "baselines"), (starting, "start", "starts")],
+    ("stage", "kind", "place"),
+    [(adopt, "adopt", "baselines"), (starting, "start", "starts")],
 )
 def test_a_file_must_have_the_given_sha256(
-    published: Path, stage: ModuleType, argument: str, place: str
+    published: Path, stage: ModuleType, kind: str, place: str
 ) -> None:
     state = publish(published, "edvr_m", **EDVR)
     path, sha256 = published / "mine.pth", weights.digest(published / "mine.pth")
@@ -425,9 +416,9 @@ def test_a_file_must_have_the_given_sha256(
     entry = tree[place]["frames_3" if place == "baselines" else "start_frames_3"]
     tree[place]["own"] = {**entry, "weights": str(path), "sha256": sha256[:12]}
     choices.put(published, tree)
-    stage.run(Namespace(**{argument: "own"}))
-    check(models.load(published / "trained" / "own" / saved_network.WEIGHTS), state)
-    record = saved_network.read(published / "trained" / "own")
+    stage.run(job(f"{kind}@own", published))
+    check(models.load(published / "data/trained" / "own" / saved_network.WEIGHTS), state)
+    record = saved_network.read(published / "data/trained" / "own")
     assert (record["params"]["weights"], record["params"]["weights_sha256"]) == (
         "./mine.pth",
         sha256,
@@ -438,16 +429,16 @@ def test_a_file_must_have_the_given_sha256(
     )
     publish(published, "edvr_m", **EDVR | {"reconstruction_blocks": 2})
     with pytest.raises(VSRError, match=rf"but params\.yaml has {sha256[:12]}: update params\.yaml"):
-        stage.run(Namespace(**{argument: "own"}))
+        stage.run(job(f"{kind}@own", published))
 
 
 def test_a_flow_network_needs_its_own_weights(published: Path) -> None:
     state = publish(published, "spynet")
-    starting.run(Namespace(start="flow"))
-    check(models.load(published / "trained" / "flow" / saved_network.WEIGHTS), state)
+    starting.run(job("start@flow", published))
+    check(models.load(published / "data/trained" / "flow" / saved_network.WEIGHTS), state)
     publish(published, "basicvsr", **BASICVSR)
     with pytest.raises(VSRError, match=r"looks like a checkpoint of basicvsr, not of spynet"):
-        starting.run(Namespace(start="flow"))
+        starting.run(job("start@flow", published))
 
 
 def plain(scale: int, **more: nn.Module) -> Network:

@@ -372,7 +372,7 @@ def test_lists_by_motion_are_needed_before_any_work_and_stay_out_of_the_footage(
     with pytest.raises(
         VSRError, match="tests.corpora.vimeo90k: protocols by motion need .*fast_GT.txt"
     ):
-        data_checks.check(tmp_path, loaded, ["score_baseline@bicubic-vimeo90k-bi_x4"])
+        data_checks.check(tmp_path, loaded, ["score@bicubic-vimeo90k-bi_x4"])
     for video, (kind, count) in enumerate({"fast": 1225, "medium": 4977, "slow": 1613}.items()):
         lines = (f"{video:05d}/{clip:04d} 7 (256,448,3)\n" for clip in range(count))
         server.files[f"meta_info_Vimeo90K_test_{kind}_GT.txt"] = "".join(lines).encode()

@@ -57,7 +57,7 @@ def test_the_stages_of_large_studies(root, name, most):
 
 def test_dcgu_restores_vimeo_five_times_and_keeps_no_frames(root):
     cells_file.refresh(root, study(root, "dcgu"))
-    cells = graph(root)["score"] | graph(root)["score_baseline"]
+    cells = graph(root)["restore"]
     options = [cell["options"] for cell in cells.values() if cell["corpus"] == "vimeo90k"]
     assert options == [" --frames discard"] * 5
     assert [key for key in graph(root)["degrade"] if "vimeo" in key] == ["vimeo90k-bi_x4"]
@@ -82,8 +82,8 @@ def test_only_what_no_training_reads_follows_the_tested_split(root, split):
 
 def test_a_target_stays_until_its_method_is_removed(root):
     key, loaded = "star_lite-parallax-bd_x4", edited(root)
-    cells_file.refresh(root, loaded, [f"dvc.yaml:score_baseline@{key}", "score@no-such-cell"])
-    assert not cells_file.refresh(root, loaded) and key in graph(root)["score_baseline"]
+    cells_file.refresh(root, loaded, [f"dvc.yaml:score@{key}", "score@no-such-cell"])
+    assert not cells_file.refresh(root, loaded) and key in graph(root)["score"]
     loaded = edited(root, lambda tree: (tree["baselines"].pop("star_lite"), tree.pop("suites")))
     assert cells_file.refresh(root, loaded) and "star_lite" not in (root / "cells.json").read_text()
 

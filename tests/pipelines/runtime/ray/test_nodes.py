@@ -180,7 +180,7 @@ def guided(params: dict[str, Any]) -> None:
 
 DATA = ("flows@motion_parallax_bi_x4", "masks@segments_parallax_bi_x4")
 TRAIN = ("train@seem",)
-SCORE = ("score@seem-parallax-bi_x4", "score_baseline@bicubic-parallax-bi_x4")
+SCORE = ("score@seem-parallax-bi_x4", "score@bicubic-parallax-bi_x4")
 
 
 @blind

@@ -1,12 +1,12 @@
 """What an edited caption renews, on a pipeline that runs on paper."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from pipelines.clips.captions import stored
 from pipelines.graph.contents import StoredClip
-from pipelines.priors import guides
 from tests.support.paper_pipeline import PaperPipeline
 
 
@@ -18,10 +18,13 @@ class Captioned(PaperPipeline):
         self.clips["d"] = "test", "elk"
         self.takes_text, self.captions = takes_text, captions
 
+    def definition(self, stage):
+        run = super().definition(stage)
+        if run and stage.startswith(("train", "restore")) and self.takes_text and self.captions:
+            return replace(run, command=f"{run.command} --text captions")
+        return run
+
     def hash_of(self, path):
-        if path.startswith(guides.FOLDER):
-            captions = self.takes_text and bool(self.captions)
-            return self._contents.add(guides.encode([], [], "", captions))
         if path.startswith("data/sources/"):
             return self._contents.add(json.dumps([self.clips, self.captions]).encode())
         return super().hash_of(path)

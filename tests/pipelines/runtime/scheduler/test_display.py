@@ -196,6 +196,7 @@ def test_a_stage_that_reports_reuse_is_not_timed(tmp_path, capsys):
 FAILING_STAGE = """
 from pipelines.support.console.exits import set_hooks
 from pipelines.support.errors import VSRError
+from pipelines.graph.kinds.report import REPORT
 from stages.common import main
 
 def fail(error):
@@ -211,8 +212,8 @@ LOG = "Log: .vsr/logs/failing.log"
     ("failure", "reason"),
     [
         ("fail(VSRError('in an import.'))", "in an import."),
-        ("main(lambda _: fail(VSRError('no disk.')), about='')", f"no disk. {LOG}"),
-        ("main(lambda _: fail(KeyError()), about='')", f"the stage failed unexpectedly. {LOG}"),
+        ("main(REPORT, lambda _: fail(VSRError('no disk.')))", f"no disk. {LOG}"),
+        ("main(REPORT, lambda _: fail(KeyError()))", f"the stage failed unexpectedly. {LOG}"),
     ],
 )
 def test_a_stage_reports_its_error_as_data(tmp_path, failure, reason):
@@ -353,7 +354,7 @@ def test_the_summary_has_stages_methods_and_time(tmp_path: Path) -> None:
     graph = {
         **GRAPH,
         "adopt@bicubic": set(),
-        "restore_baseline@bicubic-parallax-bi_x4": {"adopt@bicubic"},
+        "restore@bicubic-parallax-bi_x4": {"adopt@bicubic"},
     }
     times = Times(tmp_path / "times.json")
     assert (

@@ -10,6 +10,7 @@ from dvc.repo import Repo
 
 from pipelines.runtime.shortcuts import dvc_verify
 from pipelines.runtime.storage import integrity, remote_config
+from pipelines.tools.migration import dvc_config
 from tests.support import damage
 
 FRAMES = b"frames" * 2000
@@ -84,5 +85,5 @@ def test_a_global_remote_is_verified_without_a_line_in_any_file(tmp_path, monkey
     shared.unlink()
     with pytest.raises(ConfigError, match="expected 'url'"):
         Config(str(tmp_path / ".dvc"))
-    remote_config.remove_stray_verify(tmp_path)
+    dvc_config.remove_stray_verify(tmp_path)
     assert local.read_text() == own and "verify = true" in own

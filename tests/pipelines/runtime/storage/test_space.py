@@ -56,7 +56,7 @@ def leave_free(monkeypatch, size):
 
 def test_every_kind_of_output_is_counted_and_nothing_is_decoded(root, monkeypatch):
     monkeypatch.delattr(VideoReader, "frames")
-    cell = "_baseline@bicubic-own-bi_x4"
+    cell = "@bicubic-own-bi_x4"
     stages = [INGEST, DEGRADE, "flows@lr", f"restore{cell}", f"score{cell}"]
     kept = {
         "HR clips": 3 * 20 * FRAME,

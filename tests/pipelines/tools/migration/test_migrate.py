@@ -19,11 +19,14 @@ import yaml
 from pipelines import networks, params
 from pipelines.clips.store import Store
 from pipelines.evaluation import results
+from pipelines.graph.key import run_key
+from pipelines.graph.run import Run, hashes
 from pipelines.runtime import tracking
-from pipelines.runtime.dvc import lineage, lockfile
+from pipelines.runtime.dvc import cells_file, lineage, lockfile, releases
 from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.reuse import freshness, training_plan
+from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.runtime.tracking import mirror
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
@@ -31,14 +34,15 @@ from pipelines.tools import migration
 from pipelines.tools.migration import (
     corrections,
     lock_update,
+    own_imports,
     params1,
     params2,
     plan,
     recorded,
-    releases,
+    stage_names,
 )
 from pipelines.training import saved_network, state
-from pipelines.workspace import yaml_editor
+from pipelines.workspace import creation, yaml_editor
 from tests.support import moving
 
 FIRST, SECOND = "8a6e9fb", "d887e7c"
@@ -88,6 +92,15 @@ def changed(root: Path) -> set[str]:
         return graph.changed(lockfile.read(root).keys() & graph.needs.keys() - {"code", "report"})
 
 
+PLACEHOLDERS = {"guides", "scratch", "none", "in_step"}
+
+
+def remaining(stages):
+    """Today's names of a release's stages, without its placeholders."""
+    real = (name for name in stages if not name.startswith(("guide", "scratch", "in_step")))
+    return {re.sub("_baseline@|_external@", "@", name) for name in real}
+
+
 def planned(root: Path) -> params.Params:
     return yaml_editor.check(
         root, {Path(file): text for file, text in plan.make(root).files.items()}
@@ -113,18 +126,21 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path,
     assert "No finished training is outdated" in said and ".vsr/before-migration/1" in said
     assert changed(root) == {"flows@motion_tiny"}
     with closing(StageGraph(root)) as graph:
-        assert stages | {"start@my_flow", "upload"} <= graph.needs.keys()
+        assert remaining(stages) | {"start@my_flow", "upload"} <= graph.needs.keys()
     for file in (PARAMS, Path("dvc.yaml"), Path("dvc.lock")):
         assert (root / ".vsr/before-migration/1" / file).read_bytes() == before[file]
     assert all(
         (root / file).read_bytes() == old
         for file, old in before.items()
-        if file.parts[0] in ("data", "results")
+        if file.parts[0] in ("data", "results") and not PLACEHOLDERS.intersection(file.parts)
     )
     assert yaml_editor.comments((root / PARAMS).read_text()) == yaml_editor.comments(
         before[PARAMS].decode()
     )
-    assert (root / "networks/own.py").read_bytes() == before[Path("models/own.py")]
+    assert (root / "networks/own.py").read_bytes() == before[Path("models/own.py")].replace(
+        b"models.parts.registry", b"models.common.registry"
+    )
+    subprocess.run([sys.executable, "networks/own.py"], cwd=root, check=True)
 
     stage = lineage.stage("train@interrupted", root)
     assert stage.work != work and state.load(stage.work / "last.pt")
@@ -184,7 +200,7 @@ def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage
     assert "No finished training is outdated" in migrate(root)
     assert changed(root) <= {"check"} and contents(root / "results") == before
     with closing(StageGraph(root)) as graph:
-        assert stages - graph.needs.keys() <= {"in_step@tiny"}
+        assert remaining(stages) <= graph.needs.keys()
     assert [cell.degradation for cell in results.load(root / "results")] == ["bd_x4", "bi_x4"]
     assert migrate(root).startswith("Nothing to do")
 
@@ -248,24 +264,104 @@ def test_a_workspace_with_own_code_keeps_its_trainings_and_results(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_mlflow_runs_of_an_earlier_release_can_be_superseded(tmp_path):
+def test_the_last_release_runs_nothing_again_and_keeps_its_runs(tmp_path):
+    root = unpack("948ef3a", tmp_path)
+    shutil.move(root / "mlflow.db", tmp_path)
+    stages = set(lockfile.read(root))
+    kinds = ("methods", "evaluations", "measurements", "priors")
+    runs = {kind: tracking.find_runs(f"vsr/{kind}") for kind in kinds}
+    assert {cell.outdated for cell in freshness.load_results(root)} == {
+        "an earlier release made it, and `vsr migrate` has not run"
+    }
+
+    said = migrate(root)
+    assert "No finished training is outdated" in said and "training will resume" in said
+    entries = lockfile.read(root)
+    assert entries.keys() == remaining(stages) | {"tool@theirs"} and "archive" in entries
+    assert changed(root) == {"check"}
+    assert "score@bicubic-own-bd_x4" in cells_file.targets(root)
+    assert not any(PLACEHOLDERS.intersection(file.parts) for file in (root / "data").rglob("*"))
+    cells = freshness.load_results(root)
+    assert [cell.outdated for cell in cells] == [None] * 6
+    assert all(cell.timing for cell in cells if cell.method != "theirs")
+
+    # The report looks for the runs under today's keys, and would log those that it misses again.
+    keys = {run_key(name, Run.from_entry(entry)) for name, entry in entries.items()}
+    for kind in kinds[1:]:
+        now = tracking.find_runs(f"vsr/{kind}")
+        assert now.keys() == runs[kind].keys() and now
+        assert {tags[tracking.RUN_KEY] for tags in now.values()} <= keys
+    trained = {tags[tracking.RUN_KEY] for tags in tracking.find_runs("vsr/methods").values()}
+    assert {cell.run_key for cell in cells if cell.trained_on} < trained
+
+    edit(
+        root / "recipes/methods.yaml",
+        "iterations: 2, batch: 2, crop: 8",
+        "iterations: 5, batch: 2, crop: 8",
+    )
+    lines = training_plan.make(
+        root, params.load(root / PARAMS), ["train@net", "train@guided"]
+    ).lines
+    assert lines == [
+        f"Will be continued: {name} (2 of its 5 steps are done)." for name in ("guided", "net")
+    ]
+
+
+@pytest.mark.slow
+def test_a_training_whose_masks_were_made_anew_stays_outdated(tmp_path):
+    root = unpack("948ef3a", tmp_path)
+    entries = lockfile.read(root)
+    (masks,) = entries["masks@segments-own-bi_x4"]["outs"]
+    (other,) = entries["degrade@own-bd_x4"]["outs"]
+    masks["md5"] = other["md5"]
+    creation.ensure_repository(root)
+    work = FinishedWork(root)
+    converted = stage_names.convert(entries, root, params.load(root / PARAMS), work.contents)
+    read = hashes(converted["train@guided"], "deps")[masks["path"]]
+    assert read != masks["md5"] and converted["train@guided"]["cmd"].endswith(" --priors segments")
+
+
+def test_a_stage_of_the_user_with_a_name_that_we_need_is_refused(tmp_path):
+    root = unpack("948ef3a", tmp_path)
+    edit(root / "dvc.yaml", "  archive:", "  tool:")
+    with pytest.raises(VSRError, match="has a stage `tool` of your own.*rename it"):
+        plan.make(root)
+
+
+def test_imports_of_the_former_package_of_parts_are_rewritten():
+    source = "from models.parts import (\n    warp as w,\n    rdg,\n)\nimport models.parts.swin\n"
+    assert own_imports.rewritten(source).splitlines() == [
+        "from models.common import warp as w",
+        "from models.backbones import rdg",
+        "import models.diffusion.sdatc.swin",
+    ]
+
+
+@pytest.mark.slow
+def test_the_mlflow_runs_of_an_earlier_release_can_be_superseded(tmp_path, empty):
     """A run leaves the views for a newer one only if its run key follows from DVC's records."""
+    shutil.copy(empty, tmp_path)
     root = unpack("61e6132", tmp_path)
     released = saved_network.read(root / "data/trained/blurred")["run_key"]
+    for key in released, "of a colleague":
+        tracking.Run.find_or_create(
+            name="blurred", run_key=key, params={}, tags={"vsr.name": "blurred"}, inputs=[]
+        )
     migrate(root)
-    records = Records(root)
-    for run_key, is_known in (released, True), ("of a colleague", False):
-        tags = {"vsr.name": "blurred", tracking.RUN_KEY: run_key}
+    records, runs = Records(root), tracking.find_runs("vsr/methods")
+    assert len(runs) == 2
+    for tags in runs.values():
+        is_known = tags[tracking.RUN_KEY] == released
         assert mirror._is_known(records, "vsr/methods", tags) == is_known
 
 
 def test_only_what_a_correction_changes_is_outdated(tmp_path):
     root = unpack("61e6132", tmp_path)
-    recorded = lockfile.read(root)
+    recorded = {stage_names.renamed(name): each for name, each in lockfile.read(root).items()}
 
     def outdated(recorded=recorded):
         entries = {name: copy.deepcopy(entry) | {"new": 1} for name, entry in recorded.items()}
-        corrections.outdate_corrected(root, params.load(root / PARAMS), recorded, entries)
+        corrections.outdate_corrected(root, params.load(root / PARAMS), recorded, entries, "0.9")
         return {name: each for name, each in entries.items() if corrections._OUTDATED in str(each)}
 
     def replace_store(path, frame):
@@ -293,9 +389,9 @@ def test_only_what_a_correction_changes_is_outdated(tmp_path):
 @pytest.mark.parametrize("file", ["dvc.yaml", "dvc.lock"])
 def test_the_files_of_a_later_release_are_refused(file, tmp_path):
     assert f"--release {releases.CURRENT}\n" in (checkout.SHIPPED / "dvc.yaml").read_text()
-    (tmp_path / file).write_text("code:\n  cmd: python -m stages.preflight.code --release 0.11\n")
+    (tmp_path / file).write_text("code:\n  cmd: python -m stages.preflight.code --release 0.99\n")
     for refusing in releases.check_migrated, plan.make:
-        with pytest.raises(VSRError, match=f"{file} was written by vsr 0.11.*upgrade vsr"):
+        with pytest.raises(VSRError, match=f"{file} was written by vsr 0.99.*upgrade vsr"):
             refusing(tmp_path)
 
 

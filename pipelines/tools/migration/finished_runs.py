@@ -1,0 +1,78 @@
+"""Carries what is filed under the keys of finished runs over to their converted entries.
+
+That is their runs in MLflow, and the final states from which a training can be made longer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from pipelines import params
+from pipelines.graph.key import run_key
+from pipelines.graph.kind import Unit
+from pipelines.graph.registry import kind_of
+from pipelines.graph.run import Run
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.dvc.lockfile import Entries
+from pipelines.runtime.reuse import usable_checkpoints, workspace
+from pipelines.runtime.tracking import connection, mirror, priors, stage_runs
+from pipelines.tools.migration import former_run_keys, stage_names
+from pipelines.training import saved_network
+
+
+def carry_over(root: Path, before: Entries) -> None:
+    """Update MLflow's runs and the kept states, given the entries of dvc.lock `before` migrating.
+
+    Raises:
+        VSRError: MLflow does not answer.
+    """
+    entries = lockfile.read(root)
+    loaded = params.load(root / "params.yaml")
+    stage_by_key: dict[str, str] = {}
+    for name, former in stage_names.former_names(before, loaded).items():
+        if name in entries and entries[name].get("outs") == before[former].get("outs"):
+            for key in _former_keys(root, former, Run.from_entry(before[former])):
+                stage_by_key[key] = name
+    _retag_runs(stage_by_key, entries)
+    _relabel_states(root, stage_by_key)
+
+
+def _former_keys(root: Path, stage: str, run: Run) -> set[str]:
+    keys = former_run_keys.of(stage, run)
+    if kind_of(stage).unit is Unit.TRAINING:
+        # A network that an earlier migration has kept names the key of a still earlier release.
+        (folder,) = run.outs
+        if (root / folder / saved_network.RECORD).is_file():
+            keys.add(saved_network.read(root / folder)["run_key"])
+    return keys
+
+
+def _retag_runs(stage_by_key: Mapping[str, str], entries: Entries) -> None:
+    database = connection.sqlite_file(tracking.uri())
+    if database and not database.exists():
+        return
+    experiments = {
+        stage_runs.METHODS: mirror.MIGRATED_KEY,
+        stage_runs.EVALUATIONS: tracking.RUN_KEY,
+        stage_runs.MEASUREMENTS: tracking.RUN_KEY,
+        priors.EXPERIMENT: tracking.RUN_KEY,
+    }
+    for experiment, tag in experiments.items():
+        for run, tags in tracking.find_runs(experiment).items():
+            if stage := stage_by_key.get(tags.get(tracking.RUN_KEY, "")):
+                run.tag({tag: run_key(stage, Run.from_entry(entries[stage]))})
+
+
+def _relabel_states(root: Path, stage_by_key: Mapping[str, str]) -> None:
+    work = workspace.FinishedWork(root)
+    entries = lockfile.read(root)
+    for folder, label in usable_checkpoints.labelled(root / usable_checkpoints.KEPT):
+        if stage := stage_by_key.get(label.run_key):
+            run = Run.from_entry(entries[stage])
+            key = work.keys.of(run)
+            procedure = usable_checkpoints.procedure_of(key)
+            data = sorted(run.deps[path] for path in run.inputs)
+            replace(label, key=key.digest, procedure=procedure, data=data).write(folder)

@@ -210,6 +210,7 @@ def report(
     from pipelines.report.render import formats, page
     from pipelines.runtime.dvc import workspace_lock
     from pipelines.runtime.reuse import freshness
+    from pipelines.runtime.storage import user_files
 
     root = params.workspace()
     loaded = params.load()
@@ -222,6 +223,7 @@ def report(
     if tables:
         return formats.show_tables(loaded, _current(loaded, root), Console())
     with workspace_lock.hold(root, "vsr report", workspace_lock.REPORT):
+        user_files.check(root, [root / "report"])
         marked = page.publish(loaded, root, freshness.load_results(root))
     cells = freshness.without_outdated(marked, loaded)
     formats.show_tables(loaded, cells, Console())
@@ -368,10 +370,9 @@ def _verify() -> None:
 
 
 def clean() -> None:
-    """Remove the work folders of interrupted runs whose inputs have changed.
+    """Remove the unfinished work and the final states that no stage can go on from.
 
-    Such runs cannot be resumed. Also remove the final states that no current training can continue
-    from. The checkpoints of a sweep's interrupted points are kept.
+    Checkpoints are kept if a longer training, another git branch or a sweep's point could use them.
     """
     from pipelines import params
     from pipelines.runtime import cleanup

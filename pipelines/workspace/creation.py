@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import re
 import secrets
@@ -12,6 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+from pipelines.graph.registry import all_kinds
 from pipelines.params import Params
 from pipelines.params.inheritance import DEFAULTS
 from pipelines.support.checkout import CELLS, PROJECT, SHIPPED
@@ -27,7 +29,6 @@ _RESERVED = (
     "recipes/methods.yaml",
     "recipes/degradations.yaml",
     "results",
-    "report",
 )
 """Paths that must not exist yet, because a new workspace would overwrite them."""
 
@@ -73,7 +74,7 @@ def create(
     """
     if root.exists() and not root.is_dir():
         raise VSRError(f"{root} is a file: name a folder for the workspace.")
-    if taken := [name for name in _RESERVED if (root / name).exists()]:
+    if taken := _taken_paths(root):
         raise VSRError(
             f"{root} already has {' and '.join(taken)}, which a workspace would overwrite: "
             "choose another folder, or if it is a workspace, run `vsr add` or `vsr migrate` in it."
@@ -106,6 +107,19 @@ def create(
         for folder in {link.parent.as_posix() for link in links or ()}:
             add_lines(root / ".gitignore", f"/{folder}/")  # the links hold only on this machine
         undo.pop_all()
+
+
+def _taken_paths(root: Path) -> list[str]:
+    """The paths in a folder that a new workspace would overwrite.
+
+    Most outputs of stages are checked before each run. Those that stages update in place are not.
+    """
+    patterns = list(_RESERVED)
+    for kind in all_kinds().values():
+        for output in kind.outputs:
+            if output.persists and output.is_cached:
+                patterns.append(re.sub(r"\$\{[^}]*\}", "*", output.path))
+    return [name for pattern in patterns for name in sorted(glob.glob(pattern, root_dir=root))]
 
 
 def commit(root: Path, further: Iterable[Path] = ()) -> None:

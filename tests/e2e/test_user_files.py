@@ -8,6 +8,8 @@ import pytest
 from dvc.repo import Repo
 
 from pipelines.graph.registry import kind_of
+from pipelines.support.errors import VSRError
+from pipelines.workspace import creation
 from tests.e2e.test_continued_training import NETWORK, PARAMS, add_clip, set_recipe
 from tests.support.project import IDENTITY, ROOT, workspace
 
@@ -50,6 +52,16 @@ def test_every_kind_of_stage_stops_at_a_users_file(tmp_path):
     for file in files:
         assert f"{file.relative_to(root)} would be lost" in said
     assert "would be lost" in project.run("vsr", "repro", status=1)
+    assert not lost(files)
+
+
+@pytest.mark.parametrize(
+    "name", ["data/code/parallax.json", "data/sources/own.json", "report/a.md"]
+)
+def test_no_workspace_is_made_where_stages_would_update_a_users_file(tmp_path, name):
+    files = put([tmp_path / name])
+    with pytest.raises(VSRError, match="which a workspace would overwrite"):
+        creation.create(tmp_path, PARAMS)
     assert not lost(files)
 
 

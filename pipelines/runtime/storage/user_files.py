@@ -99,8 +99,8 @@ def _recognise(root: Path, output: Path, names: set[str]) -> set[str]:
     if listed == names:
         return names
 
-    files = [output / name for name in sorted(ownership.names_in(output))]
-    md5s = {file: integrity.expected_md5(root, file) for file in files if file.is_file()}
+    present = [output / name for name in sorted(ownership.names_in(output))]
+    md5s = {file: integrity.expected_md5(root, file) for file in present if file.is_file()}
     version = _md5_of_folder(output, md5s)
     if version in versions or cache.path(version).is_file():
         return {name for name in names if output / name in md5s}

@@ -13,7 +13,6 @@ from skimage import data
 
 from pipelines import params
 from pipelines.degradations import filtering
-from pipelines.training import saved_network
 from pipelines.training.batches import symmetry
 from pipelines.training.experiment import Setup
 from tests.support.moving import store, training
@@ -91,9 +90,7 @@ def test_the_blur_of_supplied_pairs_is_measured(kernel, turning, tmp_path):
     ],
 )
 def test_an_experiment_trains_on_its_own_blur(degradation, keys, is_kept, tmp_path):
-    (scratch := tmp_path / "trained/scratch").mkdir(parents=True)
-    (scratch / saved_network.RECORD).write_text('{"parts": [], "version": 2}')
-    pairs(tmp_path, np.ones((1, 15)), degradation)
+    pairs(tmp_path / "data", np.ones((1, 15)), degradation)
     recipe = training(
         crop=32, clip_length=1, groups=[], keep_misregistration=keys.get("keep_misregistration")
     )

@@ -197,7 +197,7 @@ def test_another_version_gets_one_sentence(root, version, said):
 
 def test_a_lock_of_an_earlier_release_is_refused(vsr, root):
     entry = {
-        "cmd": "python -m stages.report",
+        "cmd": "python -m stages.scratch",
         "deps": [{"path": "stages/sources/scratch", "md5": "0" * 32}],
     }
     (root / "dvc.lock").write_text(yaml.safe_dump({"schema": "2.0", "stages": {"scratch": entry}}))

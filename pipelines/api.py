@@ -21,6 +21,7 @@ from pipelines.evaluation import flat_frames
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
+from pipelines.support import layout
 from pipelines.support.arguments import converting
 from pipelines.support.console import logs
 from pipelines.support.errors import VSRError
@@ -269,7 +270,7 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     from pipelines.evaluation.results import LEAKED, on_same_frames
     from pipelines.runtime.reuse import freshness
 
-    folder = (params.workspace() if workspace is None else Path(workspace)) / "results"
+    folder = (params.workspace() if workspace is None else Path(workspace)) / layout.RESULTS
     cells = freshness.load_results(folder.parent)
     if not cells:
         raise VSRError(f"{folder} has no results: run `dvc repro` or `dvc pull` in its workspace.")

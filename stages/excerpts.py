@@ -24,7 +24,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.runtime.reuse import clip_sources, held_out
 from pipelines.runtime.workers import Job, Result, Sink, Worker, run_here
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.console.notes import briefly, counted
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
@@ -157,7 +157,7 @@ def _identify(corpus: params.Footage, clips: Sequence[SourceClip]) -> dict[str, 
     unsplit = [replace(clip, split="train") for clip in clips]
     identities = {}
     for video, source in clip_sources.identify_ingested(ROOT, corpus, unsplit, ())[
-        "data/hr"
+        layout.HR
     ].items():
         is_known = source.digest != clip_sources.UNKNOWN
         identity = code + source.digest if is_known else uuid4().hex

@@ -12,6 +12,7 @@ import typer
 
 from pipelines.cli.project import Jobs, Trial
 from pipelines.cli.workspace import with_studies
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 Address = Annotated[
@@ -79,7 +80,7 @@ def submit(
     if lock == root / "dvc.lock" and state == "SUCCEEDED":
         if fetched := remote.pull_results(root):
             print("Fetched the scores and weights; `vsr repro --pull` also downloads the frames.")
-        if "report" in fetched:
+        if layout.REPORT in fetched:
             print(
                 f"Report:  {os.path.relpath(root / 'report' / 'index.html')} (open it in a browser)"
             )

@@ -14,6 +14,7 @@ import typer
 
 from pipelines.cli.paper import write_figure
 from pipelines.cli.workspace import with_studies
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -144,7 +145,7 @@ def repro(
         print()
         whole = not targets and not skip_missing  # then DVC has just compared every stage
         if whole:
-            cells = results.current(leaks.marked(results.load(root / "results"), loaded))
+            cells = results.current(leaks.marked(results.load(root / layout.RESULTS), loaded))
         else:
             cells = _current(loaded, root)
         _show_answers(loaded, cells, root)
@@ -223,7 +224,7 @@ def report(
     if tables:
         return formats.show_tables(loaded, _current(loaded, root), Console())
     with workspace_lock.hold(root, "vsr report", workspace_lock.REPORT):
-        user_files.check(root, [root / "report"])
+        user_files.check(root, [root / layout.REPORT])
         marked = page.publish(loaded, root, freshness.load_results(root))
     cells = freshness.without_outdated(marked, loaded)
     formats.show_tables(loaded, cells, Console())

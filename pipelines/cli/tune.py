@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cpu import importing_torch, prepare_process
 from pipelines.weights.default import DEFAULT
@@ -64,7 +65,7 @@ def tune(
     result, command = tuning.tune(
         clip, folder, Request(str(footage.resolve()) if footage else None, minutes, scale, named)
     )
-    _show(result, folder / "report" / "index.html")
+    _show(result, folder / layout.REPORT / "index.html")
     print(f"\nRestore the whole clip with:\n{command}")
 
 

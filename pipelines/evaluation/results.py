@@ -29,6 +29,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from pydantic import BaseModel, ConfigDict, Field, FiniteFloat, ValidationError, model_validator
 
+from pipelines.support import layout
 from pipelines.support.checkout import CELLS
 from pipelines.support.disk.atomic import atomic_folder, file_name
 from pipelines.support.errors import VSRError, check_version
@@ -171,7 +172,7 @@ class Restored(Record):
     @property
     def store(self) -> str:
         """The path of the restored frames in the workspace."""
-        return f"data/restored/{self.method}/{self.corpus}/{self.degradation}"
+        return f"{layout.RESTORED}/{self.method}/{self.corpus}/{self.degradation}"
 
     @model_validator(mode="after")
     def _require_reason(self) -> Restored:

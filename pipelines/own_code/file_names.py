@@ -16,7 +16,7 @@ import tempfile
 from importlib.machinery import PathFinder
 from pathlib import Path
 
-from pipelines.support import checkout, settings
+from pipelines.support import checkout, layout, settings
 from pipelines.support.disk import files
 from pipelines.support.importing import snapshot
 
@@ -26,8 +26,8 @@ LIBRARY = "library "
 OUR_PACKAGES = ("models", "pipelines", "stages", "vsr")
 
 _BOOKKEEPING = (
-    *(".dvc", ".git", ".venv", ".vsr", "data/code", "data/sources", "data/work"),
-    *("dvc.lock", "mlflow.db", "mlruns", "own-code.lock", "report"),
+    *(".dvc", ".git", ".venv", ".vsr", layout.CODE, layout.SOURCES, f"{layout.DATA}/work"),
+    *("dvc.lock", "mlflow.db", "mlruns", "own-code.lock", layout.REPORT),
 )
 """Paths of a workspace that change whenever a stage runs."""
 

@@ -12,7 +12,7 @@ from importlib import metadata
 import psutil
 
 from pipelines import params
-from pipelines.support import checkout, settings
+from pipelines.support import checkout, layout, settings
 from pipelines.support.errors import VSRError
 from pipelines.support.machine import cuda
 
@@ -62,7 +62,7 @@ def next_step() -> str:
             "`vsr init DIR` makes a workspace; `vsr restore`, `degrade`, `score` and `diagnose` "
             "need none."
         )
-    if root == checkout.CODE and not (root / "results").is_dir():
+    if root == checkout.CODE and not (root / layout.RESULTS).is_dir():
         return (
             "`make demo` compares a few small methods in minutes; docs/first-hour.md then shows "
             "how to use your own footage."

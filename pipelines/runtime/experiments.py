@@ -18,7 +18,7 @@ from pipelines import params
 from pipelines.params.own_code import entries_in
 from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.git import git
-from pipelines.support import checkout
+from pipelines.support import checkout, layout
 from pipelines.support.checkout import COPIES, original
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import user_code
@@ -34,7 +34,7 @@ PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
 _FOLDERS_OF_DVC = ("cache", "celery", "run", "standalone")
 """Folders that DVC creates in `COPIES` on demand. It would write through a link of such a name."""
 
-_OWN_FILES = ("networks", "recipes", "splits")
+_OWN_FILES = ("networks", "recipes", layout.SPLITS)
 _MAX_ADDED_BYTES = 1_000_000
 
 
@@ -101,7 +101,7 @@ def link_paths(root: Path) -> None:
             continue
         if path.parts[0] == os.pardir:
             _link_outside(root, path, key)
-        elif path.parts[0] != "data":  # saves reading the stages for the embedded corpus
+        elif path.parts[0] != layout.DATA:  # saves reading the stages for the embedded corpus
             inside.append(path)
     if inside:
         _link_inside(root, inside)

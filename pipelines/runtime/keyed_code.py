@@ -27,7 +27,7 @@ from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.shortcuts import dvc_record
 from pipelines.runtime.storage import integrity
 from pipelines.runtime.storage.cache import Cache
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.console.notes import briefly
 from pipelines.support.disk import atomic, checks, digests
 from pipelines.support.errors import VSRError
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_MADE_BY_NETWORKS = ("data/trained/", "data/restored/")
+_MADE_BY_NETWORKS = (f"{layout.TRAINED}/", f"{layout.RESTORED}/")
 """The inputs that lead to the training of a network."""
 _OWNERS_OF_OPTIONS = fingerprints.PROFILES, fingerprints.STARTS
 """The folders of the fingerprints that have the files which a network's options name."""

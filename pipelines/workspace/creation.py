@@ -16,6 +16,7 @@ from pathlib import Path
 from pipelines.graph.registry import all_kinds
 from pipelines.params import Params
 from pipelines.params.inheritance import DEFAULTS
+from pipelines.support import layout
 from pipelines.support.checkout import CELLS, PROJECT, SHIPPED
 from pipelines.support.errors import VSRError
 from pipelines.workspace import schemas, studies, templates, yaml_editor
@@ -28,7 +29,7 @@ _RESERVED = (
     str(CELLS),
     "recipes/methods.yaml",
     "recipes/degradations.yaml",
-    "results",
+    layout.RESULTS,
 )
 """Paths that must not exist yet, because a new workspace would overwrite them."""
 

@@ -18,6 +18,7 @@ from pipelines.clips.store import MANIFEST, Clip, Store
 from pipelines.params import Footage, Params
 from pipelines.report.render import fonts
 from pipelines.report.render.pictures import few
+from pipelines.support import layout
 from pipelines.support.console.notes import counted
 from pipelines.support.errors import VSRError
 
@@ -71,7 +72,7 @@ def of_corpora(params: Params, root: Path) -> list[ContactSheet]:
     """
     sheets = []
     for name, corpus in params.corpora.items():
-        path = root / "data" / "hr" / name
+        path = root / layout.HR / name
         if isinstance(corpus, Footage) and corpus.excerpts and (path / MANIFEST).is_file():
             try:
                 store = Store(path)

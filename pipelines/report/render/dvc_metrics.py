@@ -10,6 +10,7 @@ from typing import Any
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
+from pipelines.support import layout
 from pipelines.training.monitoring import Points
 
 VALIDATION = "validation_psnr"
@@ -81,7 +82,7 @@ def _curve_rows(trainings: Mapping[str, Points]) -> list[dict[str, object]]:
 def _validation_score(cell: Cell) -> dict[str, Any]:
     """The validation score of the training behind a result; empty if its record has none."""
     root = cell.folder.parents[3]  # results/<method>/<corpus>/<degradation>
-    file = root / "data" / "trained" / cell.method / "model.json"
+    file = root / layout.TRAINED / cell.method / "model.json"
     if not file.is_file():
         return {}
     record = json.loads(file.read_bytes())

@@ -19,6 +19,7 @@ from pipelines.params import RENDERED, Params
 from pipelines.priors.picture import colour_wheel, flow_colours, masks_overlay
 from pipelines.report.analysis import titles
 from pipelines.report.render.pictures import Picture, lossless
+from pipelines.support import layout
 from pipelines.support.console.notes import counted
 from pipelines.support.errors import VSRError
 
@@ -108,7 +109,7 @@ def of_corpus(
     """
     stores: dict[str | None, Store] = {}
     for degradation in (None, *degradations):
-        store = _store_with(clip, root / "data" / _frames(corpus, degradation))
+        store = _store_with(clip, root / layout.DATA / _frames(corpus, degradation))
         if store:
             stores[degradation] = store
     if not stores:
@@ -158,7 +159,7 @@ def _store_with(clip: str, path: Path) -> Store | None:
 def _priors(params: Params, root: Path, frames: str, clip: str) -> Iterator[tuple[str, Store]]:
     """Yield the stores with priors of a clip's `frames`, each after the name of what made it."""
     for name in dict.fromkeys((*params.priors, RENDERED)):
-        store = _store_with(clip, root / "data" / "priors" / name / frames)
+        store = _store_with(clip, root / layout.PRIORS / name / frames)
         if store:
             backend = str(store.clip(clip).attributes.parameters.get("backend"))
             yield "the renderer" if name == RENDERED else _BACKENDS.get(backend, name), store

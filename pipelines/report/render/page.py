@@ -46,6 +46,7 @@ from pipelines.report.render.latex import latex
 from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
 from pipelines.report.viewers import preferences
+from pipelines.support import layout
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.training.monitoring import Points, curves
 
@@ -68,9 +69,9 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
     Raises:
         VSRError: a result is damaged.
     """
-    cells = leaks.marked(load(root / "results") if cells is None else cells, params)
+    cells = leaks.marked(load(root / layout.RESULTS) if cells is None else cells, params)
     by_run = _psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
-    with atomic_folder(root / "report") as out:
+    with atomic_folder(root / layout.REPORT) as out:
         write(
             params,
             cells,
@@ -95,7 +96,7 @@ def _psnr_curves(root: Path, run_keys: set[str]) -> dict[str, Points]:
     """
     reported = {}
     with suppress(OSError, ValueError):
-        reported = json.loads((root / "report" / _CURVES).read_bytes())
+        reported = json.loads((root / layout.REPORT / _CURVES).read_bytes())
     by_run: dict[str, Points] = {}
     for run_key in run_keys:
         points = curves.read(root, run_key) or reported.get(run_key, {})

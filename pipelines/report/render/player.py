@@ -10,10 +10,11 @@ from pathlib import Path
 from pydantic import BaseModel, ValidationError
 
 from pipelines.report.render import templates
+from pipelines.support import layout
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 
-IN_RESULTS = Path("results/_preview.json")
+IN_RESULTS = Path(f"{layout.RESULTS}/_preview.json")
 """Where a workspace stores the `Preview` of its report.
 
 The report depends on that folder, so it is rebuilt when the file changes.

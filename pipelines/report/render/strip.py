@@ -22,6 +22,7 @@ from pipelines.params import Params, entry
 from pipelines.report.analysis import restored, titles
 from pipelines.report.analysis.tables import Heading
 from pipelines.report.render import fonts, pictures
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)
@@ -92,9 +93,9 @@ def draw(
         tiles.append(_Panel(store.frame(clip, frame), name, text))
     whole = tiles[0].image
     height, width = whole.shape[:2]
-    hr = Store(root / "data" / "hr" / first.corpus)
+    hr = Store(root / layout.HR / first.corpus)
     if fit.has_truth(hr.clip(clip)):
-        lr = Store(root / "data" / "lr" / first.corpus / first.degradation).clip(clip)
+        lr = Store(root / layout.LR / first.corpus / first.degradation).clip(clip)
         whole = hr.frame(clip, fit.spanned(lr)[frame])[:height, :width]
         tiles.append(_Panel(whole, "ground truth", f"scores: {metric.label} {metric.arrow}"))
     if box is None:

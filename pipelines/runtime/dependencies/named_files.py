@@ -14,11 +14,14 @@ from pipelines import params
 from pipelines.own_code import observed
 from pipelines.params.own_code import entries_in
 from pipelines.runtime.dependencies import used_files
-from pipelines.support import checkout
+from pipelines.support import checkout, layout
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import user_code
 
-_OF_THE_PIPELINE = {"data", "datasets", "mlruns", "report", "results", ".dvc", ".git", ".vsr"}
+_OF_THE_PIPELINE = {
+    *(layout.DATA, layout.REPORT, layout.RESULTS),
+    *("datasets", "mlruns", ".dvc", ".git", ".vsr"),
+}
 _TENSORS = (".bin", ".ckpt", ".mat", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensors")
 _READERS = re.compile(r"imread|load_file|safe_open|read_image|decode_image")
 """Functions that read files unseen by `own_code/watching.py`: OpenCV's, safetensors', torchvision's."""
@@ -59,7 +62,7 @@ def is_users(path: Path, root: Path, loaded: params.Params) -> bool:
     if any(Path(corpus.source).is_relative_to(path) for corpus in loaded.corpora.values()):
         return False
     # A user's file in `data` counts, but none of the folders that stages write there.
-    is_own_data = path.parent == Path("data") and (root / path).is_file()
+    is_own_data = path.parent == Path(layout.DATA) and (root / path).is_file()
     return is_own_data or path.parts[0] not in _OF_THE_PIPELINE
 
 

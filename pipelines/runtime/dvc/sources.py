@@ -21,10 +21,11 @@ from pipelines.graph.study import local_footage
 from pipelines.params import Params
 from pipelines.runtime import experiments
 from pipelines.runtime.dvc.folder_hash import file_hashes, folder_hash
+from pipelines.support import layout
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
 
-_STAGE = kind_writing("data/sources").name
+_STAGE = kind_writing(layout.SOURCES).name
 
 
 def content(checksum: str) -> bytes:

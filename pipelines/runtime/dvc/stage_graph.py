@@ -14,6 +14,7 @@ from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.graph.stage_name import StageName
 from pipelines.runtime.dvc import cells_file, dvc_lock, sources
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ def is_refreshed(stage: str) -> bool:
     `vsr repro` refreshes the outputs of such a stage beforehand, so a real change adds another
     reason.
     """
-    return kind_of(stage).writes("data/code") or kind_of(stage).always_changed is not None
+    return kind_of(stage).writes(layout.CODE) or kind_of(stage).always_changed is not None
 
 
 class StageGraph:
@@ -107,7 +108,7 @@ class StageGraph:
         output_parents: set[Path] = set()
         for output in outputs:
             output_parents.update(output.parents)
-        for name in sorted(names, key=lambda name: (not kind_of(name).writes("data/hr"), name)):
+        for name in sorted(names, key=lambda name: (not kind_of(name).writes(layout.HR), name)):
             if footage := self._missing_footage(name):
                 yield name, footage
             for needed in self._stages[name].deps:
@@ -121,9 +122,9 @@ class StageGraph:
     def _missing_footage(self, name: str) -> str | None:
         """The path of the footage that a stage reads through a checksum file, if it is missing."""
         stage, kind = StageName(name), kind_of(name)
-        has_checksum = kind_writing("data/sources").stage(stage.key) in self._stages
+        has_checksum = kind_writing(layout.SOURCES).stage(stage.key) in self._stages
         reads_frames = kind.unit is Unit.FOOTAGE
-        if not has_checksum or not (kind.writes("data/sources") or reads_frames):
+        if not has_checksum or not (kind.writes(layout.SOURCES) or reads_frames):
             return None
         corpus = params.load(self._root / "params.yaml").corpora[stage.key]
         if (self._root / corpus.source).exists():
@@ -131,7 +132,7 @@ class StageGraph:
         if not (self._root / sources.checksum_file(stage.key)).is_file():
             return corpus.source
         has_lr = isinstance(corpus, params.Pairs | params.Unpaired)
-        reads = kind.writes("data/hr") or (reads_frames and has_lr)
+        reads = kind.writes(layout.HR) or (reads_frames and has_lr)
         return corpus.source if reads and self.changed([name]) else None
 
     def close(self) -> None:

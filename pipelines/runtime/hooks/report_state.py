@@ -18,6 +18,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from pipelines.runtime import branches
+from pipelines.support import layout
 from pipelines.support.checkout import PROJECT, VOTES
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
@@ -29,8 +30,8 @@ _STATE = Path(".vsr", "reported.json")
 
 def invalidate(root: Path) -> None:
     """Make DVC rerun the stage `report`, by adding a stray file to its output folder."""
-    if (root / "report").is_dir():
-        (root / "report" / "stale").touch()
+    if (root / layout.REPORT).is_dir():
+        (root / layout.REPORT / "stale").touch()
 
 
 def refresh(root: Path, pulled_too: bool = False) -> None:
@@ -48,7 +49,7 @@ def refresh(root: Path, pulled_too: bool = False) -> None:
         changed
         or _is_unreported(root, state)
         or not has_runs
-        or (root / "report" / "outdated.csv").is_file()
+        or (root / layout.REPORT / "outdated.csv").is_file()
     ):
         invalidate(root)
 
@@ -67,7 +68,7 @@ def note(root: Path, read: dict[str, str], runs: Collection[str]) -> None:
 
 def _subject(root: Path) -> dict[str, str]:
     """What MLflow's aliases depend on: the git branch, and a digest of the report's scores."""
-    scores = root / "report" / "dvc" / "scores.json"
+    scores = root / layout.REPORT / "dvc" / "scores.json"
     digest = digests.sha256(scores) if scores.is_file() else ""
     return {"branch": branches.current(root).name, "scores": digest}
 

@@ -24,6 +24,7 @@ from pipelines.graph.kind import StageKind
 from pipelines.graph.run import Run
 from pipelines.runtime import experiments
 from pipelines.runtime.dvc import sources
+from pipelines.support import layout
 from pipelines.support.disk import atomic, digests
 
 if TYPE_CHECKING:  # the readers import OpenCV, which only a changed corpus needs
@@ -40,10 +41,10 @@ that have a caption, if any has, with the digests of their captions.
 UNKNOWN = ""
 """The digest of a clip in a bucket, an archive or a database. Such a clip is always read again."""
 
-SIDE = "data/truth"
+SIDE = layout.TRUTH
 """The store of side information. A listing has it only if the corpus has files of that."""
 
-STORE_OF_FRAMES = {"data/truth": "data/hr", "data/priors": "data/lr"}
+STORE_OF_FRAMES = {layout.TRUTH: layout.HR, layout.PRIORS: layout.LR}
 """For the folders of exact flow and buffers, the folder with the frames that they belong to."""
 
 
@@ -56,8 +57,8 @@ def list_sources(root: Path, name: str, corpus: params.Corpus, kind: StageKind) 
     from pipelines.clips import readers
     from pipelines.runtime.reuse import held_out
 
-    if not kind.writes("data/hr"):
-        return identify(root, corpus, {"data/lr": readers.list_given_with_truth(corpus, root)})
+    if not kind.writes(layout.HR):
+        return identify(root, corpus, {layout.LR: readers.list_given_with_truth(corpus, root)})
     return identify_ingested(root, corpus, *held_out.list_clips(root, name, corpus))
 
 
@@ -71,7 +72,7 @@ def identify_ingested(
     # Each ingested clip is made from a single source clip.
     hr_sources = [(clip,) for clip in hr]
     lr_sources = [(clip,) for clip in lr]
-    listing = identify(root, corpus, {"data/hr": hr_sources, "data/lr": lr_sources})
+    listing = identify(root, corpus, {layout.HR: hr_sources, layout.LR: lr_sources})
     captions = {
         clip.name: StoredClip(clip.split, stored.digest(clip.caption))
         for clip in hr
@@ -83,7 +84,7 @@ def identify_ingested(
         return listing
     # Apart from the frames, so that a plan keeps the work that reads no side information.
     checksums = cache(partial(sources.file_checksums, root, root.resolve() / corpus.source))
-    side = {clip.name: _with_side(listing["data/hr"][clip.name], clip, checksums) for clip in hr}
+    side = {clip.name: _with_side(listing[layout.HR][clip.name], clip, checksums) for clip in hr}
     return {**listing, SIDE: side}
 
 

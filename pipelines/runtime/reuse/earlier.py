@@ -24,7 +24,7 @@ from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.workspace import FinishedWork
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.console import status
 from pipelines.training.saved_network import RECORD, WEIGHTS, Record
 
@@ -53,7 +53,7 @@ def find_training(stage: Stage) -> Training | None:
     work, key = _open(stage, pull=True)
     work.keep_descriptions()
     for (run,) in _usable(work, zip(work.index.with_key(key))):
-        files = work.contents.files(run.output("data/trained"))
+        files = work.contents.files(run.output(layout.TRAINED))
         if {RECORD, WEIGHTS} <= files.keys() and work.cache.fetch([files[RECORD], files[WEIGHTS]]):
             record = json.loads(work.cache.path(files[RECORD]).read_bytes())
             return Training(work.cache.path(files[WEIGHTS]), record)
@@ -186,7 +186,7 @@ def _open(stage: Stage, pull: bool = False) -> tuple[FinishedWork, Key]:
     work = FinishedWork(stage.root, pull=pull)
     for path in stage.hashes:
         # Under `dvc repro --single-item`, DVC's cache may lack today's fingerprints.
-        if path.startswith("data/code/"):
+        if path.startswith(f"{layout.CODE}/"):
             work.contents.add((stage.root / path).read_bytes())
     outs = {path.relative_to(stage.root).as_posix(): "" for path in stage.outs}
     return work, work.keys.of(Run(stage.command, stage.params, stage.hashes, outs))

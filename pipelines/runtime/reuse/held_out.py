@@ -23,6 +23,7 @@ from pipelines.clips.excerpts import reading, splits
 from pipelines.clips.excerpts.record import Chosen
 from pipelines.graph.registry import kind_writing
 from pipelines.params import Corpus, Footage, Split
+from pipelines.support import layout
 from pipelines.support.console.notes import briefly
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
@@ -47,7 +48,7 @@ class _Record(Choice):
 
 def file_of(name: str) -> Path:
     """The path of a corpus's record in the workspace."""
-    return Path("splits", f"{name}.json")
+    return Path(layout.SPLITS, f"{name}.json")
 
 
 def read(root: Path, name: str) -> list[Choice]:

@@ -11,6 +11,7 @@ from pipelines.params import Footage, Split
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse.held_out import Choice, choice_in
 from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.support import layout
 
 
 def of_last_ingest(root: Path, name: str, pull: bool) -> list[Choice]:
@@ -24,10 +25,10 @@ def of_last_ingest(root: Path, name: str, pull: bool) -> list[Choice]:
     Raises:
         VSRError: dvc.lock is damaged, or with `pull` the remote fails.
     """
-    run = Run.from_entry(lockfile.read(root).get(kind_writing("data/hr").stage(name), {}))
+    run = Run.from_entry(lockfile.read(root).get(kind_writing(layout.HR).stage(name), {}))
     written = run.params.get("params.yaml", {}).get(f"corpora.{name}", {})
     if not written.get("hold_out"):
         return []
-    clips = FinishedWork(root, pull=pull).contents.clips(run.output("data/hr")) or {}
+    clips = FinishedWork(root, pull=pull).contents.clips(run.output(layout.HR)) or {}
     ingested = {clip: cast(Split, stored.split) for clip, stored in clips.items()}
     return [choice_in(ingested, Footage.model_validate(written))] if ingested else []

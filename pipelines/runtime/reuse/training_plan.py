@@ -17,7 +17,7 @@ from pipelines.runtime.reuse import usable_checkpoints, workspace
 from pipelines.runtime.reuse.today import Today, agree_except_in
 from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.runtime.storage import unrecorded
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.console.notes import briefly
 from pipelines.support.errors import VSRError
 from pipelines.training.optimisation.schedules import has_cosine_over_all_steps, learnings_of
@@ -70,7 +70,7 @@ def _plan(
 ) -> Plan:
     buckets = []
     for name, corpus in loaded.corpora.items():
-        if "://" in corpus.source and kind_writing("data/hr").stage(name) in todo:
+        if "://" in corpus.source and kind_writing(layout.HR).stage(name) in todo:
             buckets.append(corpus.source)
     today = workspace.today(root, work, unlisted=buckets)
     schedules = costs.schedules(loaded)
@@ -124,7 +124,7 @@ def _find_finished(today: Today, work: FinishedWork, stage: str) -> str | None:
 
 def _has_weights(work: FinishedWork, run: Run) -> bool:
     """Whether DVC's cache or remote still has a run's network. Its weights are not downloaded."""
-    files = work.contents.files(run.output("data/trained"))
+    files = work.contents.files(run.output(layout.TRAINED))
     if not {RECORD, WEIGHTS} <= files.keys():
         return False
     return work.contents.read(files[RECORD]) is not None and work.has(files[WEIGHTS])
@@ -181,7 +181,7 @@ def _why_retrained(today: Today, stage: str) -> str:
     if old.does_the_same_as(new):
         # Name the clips. "The footage changed" would not explain the retraining, since a changed
         # test clip causes none.
-        clips = changed_clips(old.inputs.get("data/hr", ""), new.inputs["data/hr"])
+        clips = changed_clips(old.inputs.get(layout.HR, ""), new.inputs[layout.HR])
         if clips:
             return f"its clips changed: {briefly(clips)}"
     return today.reason(stage) or "its weights are not in DVC's cache"

@@ -12,6 +12,7 @@ from pipelines.clips.datasets import motion
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.evaluation import protocols
 from pipelines.graph.registry import needs_of
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 
@@ -50,7 +51,7 @@ def motions(root: Path, loaded: params.Params, name: str) -> dict[str, str]:
             f"the protocol {needing[0]!r} selects test clips of Vimeo-90K by their motion: "
             "choose another protocol."
         )
-    hr = root / "data" / "hr" / name
+    hr = root / layout.HR / name
     if (hr / MANIFEST).is_file() and any(
         "motion" in clip.attributes.parameters for clip in Store(hr).split("test")
     ):

@@ -51,7 +51,7 @@ from pipelines.runtime.storage import (
     uploads,
     user_files,
 )
-from pipelines.support import checkout, settings
+from pipelines.support import checkout, layout, settings
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.workspace import costs
@@ -59,8 +59,8 @@ from pipelines.workspace import costs
 DVC = "pipelines.runtime.shortcuts.dvc_command"
 """The module that is run instead of `dvc` when shortcuts are enabled."""
 
-CODE = kind_writing("data/code").name
-REPORT = kind_writing("report").name
+CODE = kind_writing(layout.CODE).name
+REPORT = kind_writing(layout.REPORT).name
 (CHECK,) = (name for name, kind in all_kinds().items() if kind.role is Role.CHECKS)
 
 TIMES = Path(".vsr/times.json")
@@ -255,7 +255,7 @@ def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:
 
 def _record_sources(root: Path, loaded: params.Params, stages: Iterable[str]) -> None:
     """Write the outputs of the `source` stages among `stages`, so that DVC sees what has changed."""
-    corpora = sorted(keys(stage)[0] for stage in stages if kind_of(stage).writes("data/sources"))
+    corpora = sorted(keys(stage)[0] for stage in stages if kind_of(stage).writes(layout.SOURCES))
     sources.record(root, loaded, corpora)
     for name in corpora:
         if not (root / loaded.corpora[name].source).is_dir():
@@ -281,13 +281,13 @@ def _unscored_cells(
 ) -> list[str]:
     """The lines of the plan that name the cells among these stages which cannot have a score."""
     stages = todo | finished
-    scoring = kind_writing("results")
+    scoring = kind_writing(layout.RESULTS)
     cells = [cell for cell in unscored.shown_cells(loaded) if scoring.stage(*cell) in stages]
     methods = loaded.networks_tested.keys() & {method for method, _, _ in cells}
     new = methods & {keys(stage)[0] for stage in todo if kind_of(stage).role is Role.CREATES}
     known = {}
     for method in methods - new:
-        if saved := traits.of_saved_network(root / "data" / "trained" / method):
+        if saved := traits.of_saved_network(root / layout.TRAINED / method):
             known[method] = saved
     if new:
         # A plan downloads no weights. If the process fails, the readiness check says why.

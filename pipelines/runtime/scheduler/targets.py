@@ -11,6 +11,7 @@ from pipelines.graph.stage_name import StageName
 from pipelines.params import Suite
 from pipelines.runtime.dvc.stage_graph import Graph
 from pipelines.runtime.scheduler.plan import keys
+from pipelines.support import layout
 from pipelines.support.errors import unknown
 
 
@@ -70,7 +71,7 @@ def _stages_of(graph: Graph, methods: Mapping[str, list[str]], target: str) -> l
     if not stages:
         raise unknown("stage or method", target, [*graph, *methods])
     # The LR clips that come with a corpus need its footage too, which a cluster may lack.
-    corpora = {StageName(stage).key for stage in stages if kind_of(stage).writes("data/hr")}
+    corpora = {StageName(stage).key for stage in stages if kind_of(stage).writes(layout.HR)}
     for stage in graph:
         reads_footage = kind_of(stage).unit is Unit.FOOTAGE
         if reads_footage and StageName(stage).key in corpora and stage not in stages:

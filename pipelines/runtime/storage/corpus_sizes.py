@@ -24,6 +24,7 @@ from pipelines.clips.store import Store
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.reader import VideoReader
 from pipelines.graph.sizes import CorpusSize, Pixels
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 _SAMPLE = 200
@@ -48,8 +49,8 @@ def of_ingested(root: Path, name: str, corpus: params.Corpus) -> CorpusSize:
         params.GIVEN if isinstance(corpus, params.Pairs | params.Unpaired) else params.RENDERED
     )
     return CorpusSize(
-        _of_store(Store(root / "data" / "hr" / name)),
-        _of_store(Store(root / "data" / "lr" / name / lr_name)),
+        _of_store(Store(root / layout.HR / name)),
+        _of_store(Store(root / layout.LR / name / lr_name)),
     )
 
 

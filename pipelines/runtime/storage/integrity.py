@@ -88,7 +88,9 @@ def check_inputs(root: Path, inputs: Iterable[str]) -> None:
     Raises:
         VSRError: a file is damaged, and there is no other copy.
     """
-    for path in (root / name for name in inputs if name.startswith(("data/", "results"))):
+    for path in (
+        root / name for name in inputs if name.startswith((f"{layout.DATA}/", layout.RESULTS))
+    ):
         for file in files_below(path) if path.is_dir() else [path]:
             md5 = None if file.suffix == ".arrow" else _remembered_md5(root, file)
             whole = not md5 or checks.passes(f"{file} {md5}", partial(has_md5, file, md5))

@@ -23,6 +23,7 @@ from pipelines.runtime.dvc import dvc_lock, lockfile, sources
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph, is_refreshed
 from pipelines.runtime.storage import remote_config, user_files
 from pipelines.runtime.storage.cache import Cache, remote_error, retry
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -213,7 +214,7 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
     ingested from this `source`.
     """
     file = sources.checksum_file(corpus)
-    entry = lockfile.read(root).get(kind_writing("data/hr").stage(corpus), {})
+    entry = lockfile.read(root).get(kind_writing(layout.HR).stage(corpus), {})
     md5 = lockfile.by_path(entry, "deps").get(file.as_posix(), {}).get("md5")
     same = any(value.get("source") == source for _, _, value in lockfile.values(entry))
     data = (root / file).read_bytes() if (root / file).is_file() else b""

@@ -25,7 +25,7 @@ from pipelines.runtime import ledger
 from pipelines.runtime.dvc import cells_file, lineage, lockfile
 from pipelines.runtime.storage import cache_copies, corpus_sizes, integrity
 from pipelines.runtime.storage.cache import Cache
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.disk.digests import files_below
 from pipelines.support.errors import VSRError
 
@@ -99,7 +99,7 @@ def estimate(
         return needed
     stored = _stored_outputs(root)
     measured_sizes: dict[str, CorpusSize] = {}
-    ingest = kind_writing("data/hr")
+    ingest = kind_writing(layout.HR)
     for name in dict.fromkeys(corpus for _, corpus, _ in writers):
         if measured := _measure(root, loaded, name, is_ingested=ingest.stage(name) not in stages):
             measured_sizes[name] = measured
@@ -114,7 +114,7 @@ def estimate(
             continue
         new_share = 1.0
         if stage in stored and stage not in retested:
-            ingested = stored.get(ingest.stage(name), {}).get(f"data/hr/{name}", 0)
+            ingested = stored.get(ingest.stage(name), {}).get(f"{layout.HR}/{name}", 0)
             new_share = max(0.0, 1 - ingested / max(1, sizes.RGB * measured_sizes[name].hr.of()))
         for output in stores(loaded, entry, measured_sizes[name]):
             if output.size is None:

@@ -21,6 +21,7 @@ from pipelines.runtime.dvc import lineage, lockfile
 from pipelines.runtime.repository import repository
 from pipelines.runtime.storage import integrity
 from pipelines.runtime.storage.cache import Cache
+from pipelines.support import layout
 from pipelines.support.disk import digests, ownership
 from pipelines.support.errors import VSRError
 
@@ -110,7 +111,7 @@ def _recognise(root: Path, output: Path, names: set[str]) -> set[str]:
     # The output is another version, as after a change of branch.
     cached = {file for file, md5 in md5s.items() if cache.path(md5).is_file()}
     ours = listed | {name for name in names if output / name in cached}
-    is_unrecorded_report = output == root / "report" and not ownership.written(root, output)
+    is_unrecorded_report = output == root / layout.REPORT and not ownership.written(root, output)
     if is_unrecorded_report and (output / "dvc").is_dir():
         ours |= ownership.named_like(_REPORT_FILES, names)
     return ours

@@ -15,14 +15,15 @@ from typing import TYPE_CHECKING, Any
 
 from pipelines.graph.registry import creates_by_training
 from pipelines.graph.stage_name import StageName
+from pipelines.support import layout
 
 if TYPE_CHECKING:
     from dvc.repo import Repo
     from dvc.repo.experiments.serialize import ExpRange
 
 _KEY = "validation_psnr"
-_NETWORKS = "data/trained"
-_OF_REPORT = Path("report/dvc/metrics")
+_NETWORKS = layout.TRAINED
+_OF_REPORT = Path(f"{layout.REPORT}/dvc/metrics")
 
 
 def with_validation(repo: Repo, metrics: Mapping[str, Any]) -> dict[str, Any]:

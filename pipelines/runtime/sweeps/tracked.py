@@ -8,6 +8,7 @@ from pipelines.params import Params
 from pipelines.runtime import branches, tracking
 from pipelines.runtime.sweeps.points import Point
 from pipelines.runtime.tracking import stage_runs, views
+from pipelines.support import layout
 from pipelines.training import saved_network
 
 _TAG = "vsr.sweep."
@@ -27,7 +28,7 @@ def log(point: Point, root: Path, loaded: Params) -> None:
         VSRError: MLflow does not answer or reports an error.
     """
     sweep = branches.label(point.sweep)
-    folders = [root / "data" / "trained" / name for name in point.experiments(loaded)]
+    folders = [root / layout.TRAINED / name for name in point.experiments(loaded)]
     records = [saved_network.read(folder) for folder in folders if folder.is_dir()]
     if not records:
         return

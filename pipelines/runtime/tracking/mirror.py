@@ -20,6 +20,7 @@ from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.tracking import curves, membership, projects, stage_runs
 from pipelines.runtime.tracking.connection import connect, translate_errors
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, MEASUREMENTS, METHODS
+from pipelines.support import layout
 from pipelines.support.checkout import PROJECT
 from pipelines.training import saved_network
 from pipelines.workspace import costs
@@ -30,8 +31,11 @@ MIGRATED_KEY = "vsr.migrated_key"
 """The tag with a training's run key after `vsr migrate`. Its saved network names the original."""
 
 _STAGES = {
-    METHODS: ("data/trained/{name}", "{name}"),
-    EVALUATIONS: ("results/{name}/{corpus}/{degradation}", "{name}-{corpus}-{degradation}"),
+    METHODS: (layout.TRAINED + "/{name}", "{name}"),
+    EVALUATIONS: (
+        layout.RESULTS + "/{name}/{corpus}/{degradation}",
+        "{name}-{corpus}-{degradation}",
+    ),
 }
 """For the experiments whose runs are in suites: the output and the key of a run's stage."""
 
@@ -110,7 +114,7 @@ def _loggers(
             stages[name] = replace(report, run_key=run_key(name, run), hashes=dict(run.deps))
     records = {
         file.parent.name: saved_network.read(file.parent)
-        for file in root.glob(f"data/trained/[!.]*/{saved_network.RECORD}")
+        for file in root.glob(f"{layout.TRAINED}/[!.]*/{saved_network.RECORD}")
     }
     loggers: dict[str, dict[str, Callable[[], None] | None]] = {
         METHODS: {str(cell.run_key): None for cell in cells},
@@ -123,8 +127,8 @@ def _loggers(
             loggers[METHODS][record["run_key"]] = partial(
                 _log_training, stages[name], record, loaded
             )
-    scoring = registry.kind_writing("results")
-    timing = registry.kind_writing(f"results/*/{results.MEASURED}")
+    scoring = registry.kind_writing(layout.RESULTS)
+    timing = registry.kind_writing(f"{layout.RESULTS}/*/{results.MEASURED}")
     for cell in (cell for cell in cells if cell.applicable):
         if stage := stages.get(scoring.stage(cell.method, cell.corpus, cell.degradation)):
             loggers[EVALUATIONS][stage.run_key] = partial(

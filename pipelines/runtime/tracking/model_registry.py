@@ -14,6 +14,7 @@ from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.tracking import models
 from pipelines.runtime.tracking.aliases import SuiteAlias
 from pipelines.runtime.tracking.stage_runs import METHODS, training
+from pipelines.support import layout
 from pipelines.training import saved_network
 
 log = logging.getLogger(__name__)
@@ -92,7 +93,7 @@ def _register_missing(networks: Mapping[str, str], leaders: set[str], params: Pa
     }
     for name, run_key in networks.items():
         run, tags = runs.get(run_key, (None, {}))
-        weights = Path("data", "trained", name, saved_network.WEIGHTS)
+        weights = Path(layout.TRAINED, name, saved_network.WEIGHTS)
         wanted = models.ID not in tags and (run or name in leaders)
         if not wanted or not (workspace() / weights).is_file():
             continue

@@ -13,6 +13,7 @@ from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.branches import Branch
 from pipelines.runtime.tracking import membership, model_registry, models
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, METHODS, cost_metrics, suite_tag
+from pipelines.support import layout
 
 REPORTS = "vsr/reports"
 
@@ -98,7 +99,7 @@ def _update_evaluations(
         key = tags["vsr.network"], tags["vsr.corpus"], tags["vsr.degradation"]
         network, corpus, degradation = key
         if network in model_ids and tags.get(models.ID) != model_ids[network]:
-            models.link_evaluation(run, model_ids[network], f"data/lr/{corpus}/{degradation}")
+            models.link_evaluation(run, model_ids[network], f"{layout.LR}/{corpus}/{degradation}")
         suites = suite_tag(params, tags["vsr.name"], corpus, degradation)
         wanted = membership.join(tags, branch, suites) | verdicts.get(key, {})
         if cost := costs.get(key):  # for charts of quality against cost

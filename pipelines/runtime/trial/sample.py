@@ -17,6 +17,7 @@ from pipelines.clips.store import Store
 from pipelines.params import Params
 from pipelines.runtime import experiments, ledger
 from pipelines.runtime.dvc.lineage import Stage
+from pipelines.support import layout
 from pipelines.support.disk.atomic import atomic_folder
 
 CLIPS = 2
@@ -57,7 +58,7 @@ def link_ingested(stage: Stage, loaded: Params, corpus: str) -> bool:
     real = experiments.original(stage.root)
     rows = {
         name: _Row(clip.attributes.split, clip.attributes.parameters.get("motion"), clip.frames)
-        for name, clip in Store(real / "data" / "hr" / corpus).clips.items()
+        for name, clip in Store(real / layout.HR / corpus).clips.items()
     }
     chosen = _choose_clips(stage.root, loaded, corpus, rows)
     for out in stage.outs:
@@ -81,7 +82,7 @@ def factor(root: Path, corpus: str, split: str | None = None) -> float:
     """
     whole, taken = json.loads((root / _FOLDER / corpus).read_text())
     pixels: Counter[str] = Counter()
-    for clip in Store(root / "data" / "hr" / corpus).clips.values():
+    for clip in Store(root / layout.HR / corpus).clips.values():
         if split in (None, (own := clip.attributes).split):
             pixels[own.split] += clip.frames * own.height * own.width
     scaled = sum(count * whole[name] / taken[name] for name, count in pixels.items())

@@ -23,7 +23,7 @@ from pipelines.runtime import experiments, tracking
 from pipelines.runtime.dvc import cells_file, sources
 from pipelines.runtime.scheduler.repro import repro
 from pipelines.runtime.trial import forecast, sample
-from pipelines.support import checkout, settings
+from pipelines.support import checkout, layout, settings
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
 
@@ -49,7 +49,7 @@ def run(root: Path, loaded: Params, arguments: Sequence[str], jobs: int | None, 
         name for name, path in sources.local(root, loaded).items() if not (root / path).exists()
     ]
     if pull and absent:
-        repro(root, 1, map(kind_writing("data/hr").stage, absent), pull=True, skip_missing=True)
+        repro(root, 1, map(kind_writing(layout.HR).stage, absent), pull=True, skip_missing=True)
     print(
         f"Trial: {sample.CLIPS} clips of each split and {STEPS} steps of each training. Its scores mean nothing, and nothing of it is kept.",
         flush=True,
@@ -128,7 +128,7 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
             tree["corpora"][name]["captions"] = str(root / Path(table).expanduser())
         if (root / corpus.source).exists():
             tree["corpora"][name]["source"] = str((root / corpus.source).resolve())
-        elif (root / "data" / "hr" / name).is_dir():
+        elif (root / layout.HR / name).is_dir():
             tree["corpora"][name]["source"] = sample.INGESTED
             for chosen_already in "hold_out", "excerpts":
                 tree["corpora"][name].pop(chosen_already, None)

@@ -18,6 +18,7 @@ from pipelines import params
 from pipelines.degradations.draw import scale_of, time_scale_of
 from pipelines.degradations.estimation import compression
 from pipelines.degradations.estimation.estimate import Estimate
+from pipelines.support import layout
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis.candidates import Candidates
 from pipelines.tools.diagnosis.diagnose import Diagnosis
@@ -369,7 +370,7 @@ def add(
             )
     changed = {params.FILES["recipes"]: text, Path(path.name): extended}
     yaml_editor.save(path.parent, changed)  # recipes first: an unused one changes nothing
-    trained = [method for method in methods if (path.parent / "data" / "trained" / method).is_dir()]
+    trained = [method for method in methods if (path.parent / layout.TRAINED / method).is_dir()]
     command = f"vsr repro --suite {name}"
     lines = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
     lines += [f"{note[0].upper()}{note[1:]}." for note in caveats]

@@ -15,6 +15,7 @@ import numpy as np
 from pipelines.clips.export import Frames, VideoWriter, export
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.runtime.dvc import lockfile
+from pipelines.support import layout
 from pipelines.support.checkout import CELLS
 from pipelines.support.console.progress import Progress
 
@@ -68,11 +69,14 @@ def _origin_of(store: Path) -> _Origin | None:
     """Locate a store in its workspace; None if it lies elsewhere, or its HR clips are missing."""
     store = store.absolute()
     # A corpus or a method may itself be named `data`.
-    for data in (folder for folder in store.parents if folder.name == "data"):
+    for data in (folder for folder in store.parents if folder.name == layout.DATA):
         parts = store.relative_to(data).parts
         position = _CORPUS_AT.get(parts[0], len(parts))
-        if position < len(parts) and (data / "hr" / parts[position] / MANIFEST).is_file():
-            hr = Store(data / "hr" / parts[position])
+        if (
+            position < len(parts)
+            and (data.parent / layout.HR / parts[position] / MANIFEST).is_file()
+        ):
+            hr = Store(data.parent / layout.HR / parts[position])
             return _Origin(data.parent, store.relative_to(data.parent), hr)
     return None
 

@@ -18,6 +18,7 @@ from pipelines.degradations import recipes
 from pipelines.evaluation import metrics
 from pipelines.evaluation.metrics import luma, psnr
 from pipelines.restoring.restore import restore
+from pipelines.support import layout
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis.diagnose import Diagnosis
@@ -115,7 +116,7 @@ def compare(
 
 def _restore_crop(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
     """Restore the crop with a trained method of the workspace, dropping interpolated frames."""
-    weights = params.workspace() / "data" / "trained" / method / WEIGHTS
+    weights = params.workspace() / layout.TRAINED / method / WEIGHTS
     network = networks.load(weights)
     size = (scale * part.size[0], scale * part.size[1]) if network.any_scale else None
     frames, priors = guiding(network, weights, None, "cpu")(part)

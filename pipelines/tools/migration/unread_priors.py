@@ -67,6 +67,6 @@ def convert(entries: Entries, root: Path, loaded: Params) -> None:
 
 def _takes_no_prior(root: Path, loaded: Params, method: str) -> bool:
     """Ask the method's network, or its record if it cannot be created on this machine."""
-    folder = root / "data" / "trained" / method
+    folder = root / layout.TRAINED / method
     found = traits.of_new_network(loaded, method) or traits.of_saved_network(folder)
     return found is not None and not found.priors

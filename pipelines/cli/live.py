@@ -63,7 +63,7 @@ def restore(model: Model, options: FileOptions) -> None:
     from pipelines.clips import video
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.passes import is_recurrent
-    from pipelines.restoring.restore import TooLarge
+    from pipelines.restoring.runners import TooLarge
     from pipelines.restoring.sizes import Wanted
     from pipelines.tools.footage import guidance
     from pipelines.tools.footage.estimate import announce

@@ -190,6 +190,7 @@ def compare(
     from pipelines import params
     from pipelines.report.analysis import answer, statistics
     from pipelines.report.analysis import compare as comparing
+    from pipelines.report.render import rankings
     from pipelines.runtime.reuse import freshness
 
     if as_json and as_csv:
@@ -224,7 +225,7 @@ def compare(
             params=loaded,
         )
         if ranked:  # not for one run, or if all differ only in their seed
-            console.print(answer.terminal(ranked, console.width))
+            console.print(rankings.terminal(ranked, console.width))
         for comparison in comparisons:
             console.print(comparing.terminal(comparison))
 

@@ -35,7 +35,6 @@ from models import Network
 from pipelines.clips.levels import to_frame
 from pipelines.restoring.passes import Input, Item, carries_state, passes_of
 from pipelines.restoring.runners import Runner, prepared
-from pipelines.restoring.runners import TooLarge as TooLarge
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import PLAIN, Speed
 from pipelines.restoring.tiles import Size, Tile, aligned, tiles

@@ -19,8 +19,7 @@ from pipelines.params.optimisation import OwnOptimiser
 from pipelines.support.errors import VSRError
 from pipelines.training import ranks
 from pipelines.training.monitoring import Metrics
-from pipelines.training.optimisation.optimisers import Group as Group
-from pipelines.training.optimisation.optimisers import Optimisation, parameters_in
+from pipelines.training.optimisation.optimisers import Group, Optimisation, parameters_in
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 
 

@@ -5,8 +5,6 @@ Published weights are looked up in the folders of `VSR_WEIGHTS`, then in the cac
 cache. A file is used only if its sha256 is the published one.
 """
 
-from __future__ import annotations
-
 from pipelines.params.base import is_path
 from pipelines.weights.files import (
     Missing,
@@ -20,20 +18,3 @@ from pipelines.weights.files import (
 )
 from pipelines.weights.priors import provenance
 from pipelines.weights.registry import REGISTRY, Weights, find, published
-
-__all__ = [
-    "REGISTRY",
-    "Missing",
-    "Weights",
-    "checkpoint",
-    "describe",
-    "digest",
-    "find",
-    "how_to_get",
-    "is_path",
-    "local",
-    "provenance",
-    "published",
-    "record",
-    "resolve",
-]

@@ -4,8 +4,6 @@ A command uses the modules in this order: `source` opens and reads a clip, `edit
 deinterlaces it, and `destination` writes the new frames.
 """
 
-from __future__ import annotations
-
 from pipelines.clips.media.destination import (
     Target,
     Writing,
@@ -21,17 +19,3 @@ from pipelines.clips.media.source import (
     open_images,
     open_source,
 )
-
-__all__ = [
-    "Footage",
-    "Reading",
-    "Target",
-    "Writing",
-    "check_destination",
-    "check_exists",
-    "holds_images",
-    "open_images",
-    "open_source",
-    "side_multiples",
-    "write_like",
-]

@@ -19,8 +19,6 @@ By default frames have 8 bits and no transparency. More than that is an error un
 for it; nothing is dropped silently.
 """
 
-from __future__ import annotations
-
 from pipelines.clips.video.decoding import (
     READABLE,
     check_pixels,
@@ -41,39 +39,3 @@ from pipelines.clips.video.stream import Matrix, Stream, raw_header
 from pipelines.clips.video.stream import write as write_stream
 from pipelines.clips.video.track_plan import Plan, notes_of, plan
 from pipelines.clips.video.vmaf import VMAF_SMALLEST, Vmaf
-
-__all__ = [
-    "CODECS",
-    "READABLE",
-    "VMAF_SMALLEST",
-    "WRITABLE",
-    "Coding",
-    "Encoder",
-    "Matrix",
-    "PixelFormat",
-    "Plan",
-    "Raw",
-    "Stream",
-    "VideoInfo",
-    "Vmaf",
-    "check_encoder",
-    "check_pixels",
-    "check_vmaf",
-    "coding",
-    "colour_notes",
-    "decode",
-    "encode",
-    "is_raw",
-    "lumas",
-    "notes_of",
-    "plan",
-    "probe",
-    "rational",
-    "raw_format_of",
-    "raw_header",
-    "recompressed",
-    "remake",
-    "with_colours",
-    "write_stream",
-]
-"""The names that the rest of the project uses."""

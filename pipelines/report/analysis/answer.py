@@ -8,9 +8,6 @@ from dataclasses import dataclass
 from statistics import fmean
 from types import MappingProxyType
 
-from rich.console import Group
-from rich.text import Text
-
 from pipelines.evaluation.results import LEAKED, MISALIGNED, Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis import facts, gains, tables, titles
@@ -523,18 +520,3 @@ def missing(params: Params, cells: Iterable[Cell]) -> str:
     return (
         f"Not run: {subject} of params.yaml. To run {'them' if len(names) > 1 else 'it'}: vsr repro"
     )
-
-
-def terminal(found: Sequence[Answer], width: int) -> Group | Text:
-    """Render rankings for a terminal; see `render.rankings.terminal`."""
-    from pipelines.report.render import rankings  # it imports this module
-
-    return rankings.terminal(found, width)
-
-
-def headline(found: Sequence[Answer]) -> str:
-    """Name the best method on the first test pair, for programs written against release 0.9."""
-    first = found[0]
-    doubt = ", but its lead is not significant" if first.level else ""
-    where = f"on {first.pair.corpus} under {first.pair.degradation}"
-    return f"{first.best.label} has the best {first.metric.label} {where}{doubt}."

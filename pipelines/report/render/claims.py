@@ -10,7 +10,7 @@ from rich.text import Text
 from pipelines.report.analysis import claims
 from pipelines.report.analysis.claims import Finding
 from pipelines.report.analysis.terminal_table import terminal_table
-from pipelines.report.render import formats, latex
+from pipelines.report.render import latex, markdown_text
 from pipelines.report.render.markdown_text import escape
 from pipelines.support.spreadsheets import to_csv
 
@@ -59,7 +59,8 @@ def markdown(found: Sequence[Finding]) -> str:
         rows.append([*cells, f"{verdict}{finding.mark} <sup>{notes[finding.conditions]}</sup>"])
     footer = legend(found)
     footer += [f"<sup>{number}</sup> {escape(text)}" for text, number in notes.items()]
-    return "\n".join([formats.grid(claims.COLUMNS, rows), *(f"{line}<br>" for line in footer), ""])
+    table = markdown_text.grid(claims.COLUMNS, rows)
+    return "\n".join([table, *(f"{line}<br>" for line in footer), ""])
 
 
 def as_latex(found: Sequence[Finding]) -> str:

@@ -17,8 +17,7 @@ from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.papers import verdicts
 from pipelines.report.render import rankings
 from pipelines.report.render import summary as summary_table
-from pipelines.report.render.markdown_text import escape
-from pipelines.report.render.markdown_text import grid as grid
+from pipelines.report.render.markdown_text import escape, grid
 
 
 def markdown(table: Table) -> str:

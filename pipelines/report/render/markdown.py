@@ -7,7 +7,7 @@ from typing import Any
 
 from pipelines.report.analysis import facts, footage_ranking, titles
 from pipelines.report.analysis.recipes import Item
-from pipelines.report.render import claims, formats, summary
+from pipelines.report.render import claims, formats, markdown_text, summary
 from pipelines.report.render.markdown_text import escape
 
 Content = Mapping[str, Any]
@@ -41,8 +41,8 @@ def _paragraph(text: str) -> str:
 
 
 def _table(header: Sequence[str], rows: Iterable[Sequence[str]], numbers: int = 0) -> str:
-    """Like `formats.grid`, for rows of plain text."""
-    return formats.grid(header, [list(map(escape, row)) for row in rows], numbers)
+    """Like `markdown_text.grid`, for rows of plain text."""
+    return markdown_text.grid(header, [list(map(escape, row)) for row in rows], numbers)
 
 
 def _opening(content: Content) -> list[str]:
@@ -219,7 +219,7 @@ def _what_was_run(content: Content) -> list[str]:
     parts.append(_table(["program", "version"], content["versions"].items()))
     if content["inputs"]:
         digests = [(escape(path), f"`{digest}`") for path, digest in content["inputs"]]
-        parts.append(formats.grid(["input", "DVC digest"], digests))
+        parts.append(markdown_text.grid(["input", "DVC digest"], digests))
     return parts
 
 

@@ -3,13 +3,3 @@
 from pipelines.restoring.measure.memory import TRIAL, memory_per_pixel
 from pipelines.restoring.measure.timed_clips import of_corpus
 from pipelines.restoring.measure.timing import FRAMES, hardware, measure, with_priors
-
-__all__ = [
-    "FRAMES",
-    "TRIAL",
-    "hardware",
-    "measure",
-    "memory_per_pixel",
-    "of_corpus",
-    "with_priors",
-]

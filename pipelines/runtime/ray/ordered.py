@@ -23,7 +23,7 @@ from queue import SimpleQueue
 from threading import Event
 from typing import IO, TypeVar
 
-from pipelines.restoring.restore import TooLarge
+from pipelines.restoring.runners import TooLarge
 from pipelines.runtime.ray.cluster import connect, gpu_share
 from pipelines.runtime.ray.pool import Idle, Pool
 from pipelines.runtime.ray.sizing import pool_size

@@ -19,18 +19,3 @@ from pipelines.runtime.tracking.models import register_model, set_alias
 from pipelines.runtime.tracking.names import device_tags, run_name
 from pipelines.runtime.tracking.runs import RUN_KEY, Run, find_runs, supersede
 from pipelines.runtime.tracking.views import save_view, view_addresses
-
-__all__ = [
-    "RUN_KEY",
-    "Run",
-    "device_tags",
-    "find_runs",
-    "preflight",
-    "register_model",
-    "run_name",
-    "save_view",
-    "set_alias",
-    "supersede",
-    "uri",
-    "view_addresses",
-]

@@ -21,19 +21,3 @@ from pipelines.runtime.tracking.stage_runs import (
     scores,
     training,
 )
-
-__all__ = [
-    "EVALUATIONS",
-    "MAX_METRICS",
-    "MEASUREMENTS",
-    "METHODS",
-    "MODEL",
-    "REPORTS",
-    "best",
-    "measurement",
-    "of_suite",
-    "outcome_tags",
-    "report",
-    "scores",
-    "training",
-]

@@ -28,7 +28,8 @@ from pipelines import networks
 from pipelines.clips.media import Footage
 from pipelines.clips.video import transparency
 from pipelines.restoring import prompts
-from pipelines.restoring.restore import TooLarge, checked
+from pipelines.restoring.restore import checked
+from pipelines.restoring.runners import TooLarge
 from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import Speed

@@ -13,7 +13,7 @@ from models import Network
 from pipelines.clips.video import transparency
 from pipelines.restoring import scenes
 from pipelines.restoring.passes import is_recurrent, uses_other_frames
-from pipelines.restoring.restore import TooLarge
+from pipelines.restoring.runners import TooLarge
 from pipelines.restoring.sizes import Sizes, Wanted
 from pipelines.restoring.tiles import Size
 from pipelines.tools.footage import guidance

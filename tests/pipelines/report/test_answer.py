@@ -121,7 +121,7 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
         "; its lead over basicvsr_plusplus_metasr is not significant."
     )
     console = Console(file=io.StringIO(), width=80)
-    console.print(answer.terminal([one], 80))
+    console.print(rankings.terminal([one], 80))
     table = console.file.getvalue().partition("The best methods")[2]
     rows = [line.split() for line in table.splitlines()]
     assert rows[4][:3] == ["worse", "basicvsr_bi", "23.00"]
@@ -139,7 +139,7 @@ def test_a_large_gap_on_two_clips_says_why_it_is_not_significant(params, cells):
     (one,) = answer.answers(tables.tested_pairs(params)[:1], ["bicubic", "basicvsr_bi"], cells)
     assert "not significant, as that takes at least 3 test clips" in answer.sentence([one])
     console = Console(file=io.StringIO(), width=80)
-    console.print(answer.terminal([one], 80))
+    console.print(rankings.terminal([one], 80))
     assert "as is every gap on fewer than 3 test clips" in console.file.getvalue()
 
 
@@ -164,7 +164,7 @@ def test_long_names_wrap_and_leave_the_figures_whole(params, cells):
     (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
     one = replace(one, ranked=(replace(one.best, method="Q" * 70), one.second))
     console = Console(file=io.StringIO(), width=80)
-    console.print(answer.terminal([one], 80))
+    console.print(rankings.terminal([one], 80))
     table = console.file.getvalue().partition("The best methods")[2].partition("\n\n")[0]
     assert "…" not in table and table.count("Q") == 70
     assert f"{one.best.value:.2f}" in table and answer.gained(one.metric, one.best.gain) in table
@@ -205,7 +205,7 @@ def test_the_fastest_method_that_is_as_good_is_recommended(
     )
     assert one.recommended is one.best and "basicvsr_bi" in one.level
     console = Console(file=io.StringIO(), width=200)
-    console.print(answer.terminal([one], 200))
+    console.print(rankings.terminal([one], 200))
     assert doubt in answer.sentence([one]) and doubt in console.file.getvalue()
     assert not timed(None, bicubic=fast).undecided() and not timed(0, basicvsr_bi=fast).undecided()
 

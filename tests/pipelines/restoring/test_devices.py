@@ -19,7 +19,8 @@ from models.common.pooling import adaptive_max_pool
 from models.common.warp import flow_warp
 from pipelines.restoring import adaptation as adapting
 from pipelines.restoring import devices, speed
-from pipelines.restoring.restore import TooLarge, restore
+from pipelines.restoring.restore import restore
+from pipelines.restoring.runners import TooLarge
 from pipelines.restoring.speed import (
     Speed,
     check_precision,

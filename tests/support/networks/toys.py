@@ -18,8 +18,9 @@ from torch.func import functional_call
 from pipelines.params import Schedule
 from pipelines.training import loop
 from pipelines.training.batches.batch import Batch
-from pipelines.training.learners import Group, Learner
+from pipelines.training.learners import Learner
 from pipelines.training.monitoring import Images, Metrics
+from pipelines.training.optimisation.optimisers import Group
 from pipelines.training.state import State, save
 from tests.support.moving import schedule
 

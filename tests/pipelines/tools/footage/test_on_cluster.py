@@ -323,7 +323,7 @@ def test_a_worker_and_a_file_serve_again(cluster):
 
 @pytest.mark.slow
 def test_waiting_results_are_limited_in_bytes_and_states_are_handed_over(cluster, monkeypatch):
-    from pipelines.restoring.restore import TooLarge
+    from pipelines.restoring.runners import TooLarge
     from pipelines.runtime.ray import ordered
 
     def count(state=0):

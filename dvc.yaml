@@ -191,12 +191,17 @@ stages:
     foreach: ${graph.start}
     do:
       desc: ${item.network} ${key} for methods to start from, trained here or published
-      cmd: python -m stages.start --start ${key}
+      cmd: python -m stages.start --start ${key}${item.options}
       params:
         - starts.${key}
       deps:
         - data/hr/${item.corpus}
         - data/truth/${item.corpus}
+        - ${item.held_out[0]} # other corpora whose test or validation clips it must not repeat, if any
+        - ${item.held_out[1]}
+        - ${item.held_out[2]}
+        - ${item.held_out[3]}
+        - ${item.held_out[4]}
         - data/code/networks/${item.network}.json
         - data/code/starts/${key}.json
         - data/code/stages/start.json
@@ -268,6 +273,11 @@ stages:
         - ${item.priors[2]}
         - ${item.priors[3]}
         - ${item.checkpoint} # the network that it starts from, if any
+        - ${item.held_out[0]} # other corpora whose test or validation clips it must not repeat, if any
+        - ${item.held_out[1]}
+        - ${item.held_out[2]}
+        - ${item.held_out[3]}
+        - ${item.held_out[4]}
         - data/code/networks/${item.method}.json
         - data/code/profiles/${item.method}.${item.profile}.json
         - data/code/stages/train.json

@@ -6,7 +6,7 @@ pretrained diffusion pipeline, or a method with given weights.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from pathlib import Path
 
@@ -18,7 +18,7 @@ from pipelines.params.methods import PIPELINE
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.errors import VSRError
-from pipelines.training import saved_network
+from pipelines.training import left_out, saved_network
 from pipelines.training.starts import given_weights
 from pipelines.training.starts.autoencoder import AUTOENCODER, autoencoding_task
 from pipelines.training.starts.flow import flow_task
@@ -58,8 +58,12 @@ def run(job: Job) -> None:
             return f"{part} trained here for {steps} steps on the {source} of {start.corpus}"
 
         record |= {"corpus": start.corpus, "trained_on": start.corpus, "notes": []}
+        repeats = left_out.announce(job.root, loaded, name)
+        record = left_out.recorded(record, repeats)
         with placement.one_connection():
-            build = task_builder(start, job.path(HR_CLIPS), job.path(TRUTH))
+            build = task_builder(
+                start, job.path(HR_CLIPS), job.path(TRUTH), left_out.clips(repeats)
+            )
             train(stage, loaded, build, start.training, create, record, out, headline)
     elif start.network == PIPELINE:
         network = networks.create(PIPELINE, **start.options)
@@ -91,12 +95,17 @@ def run(job: Job) -> None:
     end(stage)
 
 
-def task_builder(start: params.Start, hr: Path, truth: Path) -> Callable[[], Task]:
-    """Return a function that each worker calls to build the flow or autoencoder training task."""
+def task_builder(
+    start: params.Start, hr: Path, truth: Path, without: Collection[str] = ()
+) -> Callable[[], Task]:
+    """Return a function that each worker calls to build the flow or autoencoder training task.
+
+    It is trained `without` the clips of those names.
+    """
     assert start.training
     if start.network == AUTOENCODER:
-        return partial(autoencoding_task, start.options, start.training, hr)
-    return partial(flow_task, start.network, start.options, start.training, hr, truth)
+        return partial(autoencoding_task, start.options, start.training, hr, without)
+    return partial(flow_task, start.network, start.options, start.training, hr, truth, without)
 
 
 if __name__ == "__main__":

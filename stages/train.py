@@ -5,14 +5,13 @@ from __future__ import annotations
 import logging
 from functools import partial
 
-from pipelines.evaluation.leaks import Leaks
 from pipelines.graph.kinds.train import TRAIN
 from pipelines.params.methods import SCRATCH
 from pipelines.runtime import placement
 from pipelines.runtime.tracking.priors import learnt_with
 from pipelines.support import layout
 from pipelines.support.console.notes import show
-from pipelines.training import saved_network
+from pipelines.training import left_out, saved_network
 from pipelines.training.batches.shots import cuts_to_avoid
 from pipelines.training.experiment import Setup
 from pipelines.training.objectives import objective
@@ -27,7 +26,8 @@ def run(job: Job) -> None:
     (name,) = job.keys
     stage, loaded = begin(job), job.loaded
     experiment = loaded.experiments[name]
-    setup = Setup(loaded, name, job.root)
+    repeats = left_out.announce(job.root, loaded, name)
+    setup = Setup(loaded, name, job.root, left_out.clips(repeats))
     training = experiment.training(setup.profile)
     if training is None:
         placement.on_worker(partial(setup.adopt_start, stage.run_key))
@@ -35,14 +35,13 @@ def run(job: Job) -> None:
     frozen = objective.backbones(training.losses)  # fails here if their weights are missing
     cuts, cut_notes = cuts_to_avoid(loaded, experiment.corpus, training, job.root / layout.HR)
     show(cut_notes)
-    # The report also searches the other test corpora, which may not be ingested yet.
-    show(Leaks(loaded, job.root / layout.HR).between(experiment.corpus, experiment.corpus))
     is_foreign = placement.is_foreign(experiment.method)
     with placement.one_connection():
         plan = partial(setup.plan, training, cuts, [*cut_notes])
         build, record = placement.on_worker(plan, reserve=is_foreign)
         if experiment.start != SCRATCH and (is_foreign or experiment.strict is False):
             log.info("%s: %s", name, record["notes"][0])  # what was loaded, and what was not
+        record = left_out.recorded(record, repeats)
         record["frozen"] = frozen
         priors = [
             learnt_with(prior, job.root / store, loaded)

@@ -19,6 +19,7 @@ from pipelines.clips.captions import stored
 from pipelines.clips.storage.layout import MANIFEST
 from pipelines.graph.run import Run
 from pipelines.support.disk import digests
+from pipelines.training.saved_network import RECORD
 
 
 class StoredClip(NamedTuple):
@@ -187,6 +188,11 @@ class Contents:
                 if name in texts
             }
         return self._captions[store]
+
+    def left_out(self, network: str) -> set[str]:
+        """The clips that a network's record lists as left out, given DVC's hash of its folder."""
+        record = self._parse(self.files(network).get(RECORD, "")) or {}
+        return {repeat["clip"] for repeat in record.get("left_out", ())}
 
     def weights(self, network: str) -> str:
         """A digest of the weights of a saved network, given DVC's hash of its folder.

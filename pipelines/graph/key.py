@@ -12,7 +12,7 @@ gets a new key.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -110,6 +110,8 @@ class Keys:
         option_defaults: looks up a network's default options, so that writing one out changes no
             key.
         significant: picks the entries of a fingerprint that count; see `observed.significant`.
+        left_out: finds the clips that an unfinished training leaves out, because they repeat test
+            or validation clips. A finished one has them in its record.
     """
 
     def __init__(
@@ -117,7 +119,9 @@ class Keys:
         contents: Contents,
         option_defaults: settings.OptionDefaults,
         significant: Callable[[Mapping[str, str]], dict[str, str]] = dict,
+        left_out: Callable[[Run], Collection[str]] = lambda run: (),
     ) -> None:
+        self._left_out = left_out
         self._significant = significant
         self.contents = contents
         self._option_defaults = option_defaults
@@ -125,8 +129,12 @@ class Keys:
     def of(self, run: Run) -> Key:
         """The key of a whole run."""
         key, inputs = self.without_inputs(run), self._inputs(run)
-        if key.unit is Unit.TRAINING and not _reads_fps(key):
-            inputs = {role: _without_fps(content) for role, content in inputs.items()}
+        if key.unit is Unit.TRAINING:
+            network = run.output(WEIGHTS)
+            left_out = self.contents.left_out(network) if network else self._left_out(run)
+            inputs = _without_clips(inputs, left_out)
+            if not _reads_fps(key):
+                inputs = {role: _without_fps(content) for role, content in inputs.items()}
         return replace(key, inputs=inputs)
 
     def without_inputs(self, run: Run) -> Key:
@@ -168,6 +176,8 @@ class Keys:
         md5 = run.deps[path]
         declared = kind_of_run(run).input_at(path, run)
         role = declared.role or folder_of(path)
+        if declared.read is Read.REPEATS:
+            return {}
         if declared.read is Read.CLIPS:
             if role == layout.HR and "captions" in run.listed("text"):
                 captions = _read_by(run, self.contents.captions(md5))
@@ -280,6 +290,17 @@ def without_test_clips(content: Content) -> Content:
     if isinstance(content, str):
         return content
     return {name: clip for name, clip in content.items() if clip.split != "test"}
+
+
+def _without_clips(inputs: Mapping[str, Content], names: Collection[str]) -> dict[str, Content]:
+    """The inputs of a training that leaves out some clips."""
+    remaining = dict(inputs)
+    for role, content in inputs.items() if names else ():
+        if not isinstance(content, str):
+            remaining[role] = {name: clip for name, clip in content.items() if name not in names}
+        elif role == layout.HR:  # its clips are unknown
+            remaining[role] = f"{content} without {sorted(names)}"
+    return remaining
 
 
 def _reads_fps(training: Key) -> bool:

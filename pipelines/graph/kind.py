@@ -60,6 +60,8 @@ class Read(Enum):
     """The tensors of a saved network, and the code and settings with which it restores."""
     PRIORS = auto()
     """The clips of all its priors, in the order of its option `--priors`."""
+    REPEATS = auto()
+    """Only which training clips repeat its test and validation clips. The key lacks those clips."""
 
 
 @dataclass(frozen=True)

@@ -20,11 +20,13 @@ class Study:
     Attributes:
         targets: the names of further stages to select.
         from_dvc: the corpora whose footage DVC itself provides, as after `dvc add`.
+        unavailable: the corpora that cannot be ingested here, and never were.
     """
 
     loaded: Params
     targets: Collection[str] = ()
     from_dvc: Collection[str] = ()
+    unavailable: Collection[str] = ()
 
     @cached_property
     def selection(self) -> Selection:

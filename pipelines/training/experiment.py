@@ -46,11 +46,13 @@ class Setup:
         loaded: the contents of params.yaml.
         name: the experiment's key under `experiments`.
         root: the workspace.
+        left_out: the names of the training clips not to train on.
     """
 
     loaded: Params
     name: str
     root: Path
+    left_out: frozenset[str] = frozenset()
 
     @property
     def entry(self) -> Experiment:
@@ -152,6 +154,7 @@ class Setup:
             flipped,
             *inputs,
             strict=self._is_strict,
+            left_out=self.left_out,
         )
         if prompt := self.loaded.prompt_for(self.name, entry.corpus):
             build, record["prompt"] = partial(_with_prompt, build, prompt), prompt

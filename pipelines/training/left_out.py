@@ -11,10 +11,11 @@ from pathlib import Path
 from pipelines.clips import repeats
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.params import Params, overlaps
-from pipelines.support.console.notes import Note, listed
+from pipelines.support import layout
+from pipelines.support.console.notes import Note, listed, show
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
-from pipelines.training.saved_network import Repeat
+from pipelines.training.saved_network import Record, Repeat
 
 log = logging.getLogger(__name__)
 
@@ -25,9 +26,9 @@ _SLOW = 1000
 """The number of training clips from which a search is announced."""
 
 
-def is_ingested(root: Path, corpus: str) -> bool:
+def _is_ingested(root: Path, corpus: str) -> bool:
     """Whether the workspace `root` has the HR clips of a corpus."""
-    return (root / "data" / "hr" / corpus / MANIFEST).is_file()
+    return (root / layout.HR / corpus / MANIFEST).is_file()
 
 
 def find(root: Path, loaded: Params, network: str) -> list[Repeat]:
@@ -37,11 +38,11 @@ def find(root: Path, loaded: Params, network: str) -> list[Repeat]:
     `overlaps.held_out_corpora` whose footage is available, so these are ingested when it runs.
     """
     training = overlaps.training_of(loaded, network)
-    if training is None or not is_ingested(root, training.corpus):
+    if training is None or not _is_ingested(root, training.corpus):
         return []
     found: list[Repeat] = []
     for other in overlaps.held_out_corpora(loaded, network):
-        if is_ingested(root, other):
+        if _is_ingested(root, other):
             for clip, twin in _search(root, training.corpus, other).items():
                 found.append({"clip": clip, "repeats": twin, "of": other})
     return found
@@ -49,7 +50,7 @@ def find(root: Path, loaded: Params, network: str) -> list[Repeat]:
 
 def _search(root: Path, trained: str, held_out: str) -> dict[str, str]:
     """Map each training clip of `trained` that repeats a held-out clip of `held_out` to that clip."""
-    folders = [root / "data" / "hr" / corpus for corpus in (trained, held_out)]
+    folders = [root / layout.HR / corpus for corpus in (trained, held_out)]
     # A manifest has the split and the checksum of each clip.
     inputs = [*(folder / MANIFEST for folder in folders), Path(repeats.__file__)]
     file = root / _SEARCHES / f"{digests.of_text(' '.join(map(digests.sha256, inputs)))}.json"
@@ -71,19 +72,34 @@ def clips(found: Sequence[Repeat]) -> frozenset[str]:
     return frozenset(repeat["clip"] for repeat in found)
 
 
-def check_any_remains(found: Sequence[Repeat], hr: Path) -> None:
-    """Raise `VSRError` if these repeats are all the training clips of the store `hr`."""
-    if found and clips(found).issuperset(Store(hr).names("train")):
-        raise VSRError(
-            f"every training clip of {hr.name} repeats a test or validation clip "
-            f"({_listed(found)}): train on other footage, or name the corpus under the "
-            "experiment's `overlaps`, which leaves its scores there unranked."
-        )
+def announce(root: Path, loaded: Params, network: str) -> list[Repeat]:
+    """`find` the repeats of a training that is about to start, and print them.
+
+    Raises:
+        VSRError: no training clip remains.
+    """
+    training = overlaps.training_of(loaded, network)
+    found = find(root, loaded, network)
+    if training and found:
+        if clips(found).issuperset(Store(root / layout.HR / training.corpus).names("train")):
+            raise VSRError(
+                f"every training clip of {training.corpus} repeats a test or validation clip "
+                f"({_listed(found)}): train on other footage, or name that corpus under the "
+                "experiment's `overlaps`, which leaves its scores there unranked."
+            )
+        show([_note(found)])
+    return found
 
 
-def notes(found: Sequence[Repeat]) -> list[Note]:
-    """A note for the terminal and the network's record that names the repeats, if there are any."""
-    return [Note(f"left out of the training: {_listed(found)}")] if found else []
+def recorded(record: Record, found: list[Repeat]) -> Record:
+    """Return a network's record with the repeats that its training leaves out."""
+    if not found:
+        return record
+    return {**record, "left_out": found, "notes": [*record["notes"], _note(found)]}
+
+
+def _note(found: Sequence[Repeat]) -> Note:
+    return Note(f"left out of the training: {_listed(found)}")
 
 
 def _listed(found: Sequence[Repeat]) -> str:

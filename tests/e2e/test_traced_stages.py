@@ -19,7 +19,6 @@ WITHOUT_RESULTS = ("code", "check")
 
 BESIDE_THE_RESULT = {
     "pipelines/weights/": "finds files whose SHA-256 the result records",
-    "pipelines/evaluation/leaks.py": "warns of test clips that repeat training clips",
     "pipelines/support/machine/cuda.py": "tells the runtime whether there is a GPU",
     "models/bicubic.py": "the reference beside a training's validation",
 }

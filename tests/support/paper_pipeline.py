@@ -84,7 +84,9 @@ class PaperPipeline:
             training["seed"] = self.experiment.get("seed", training["seed"])
             read = [self._rows[name] for name, clip in self.clips.items() if clip[0] != "test"]
             weights = repr([training | {"validate_every": 0}, read, self.code["network"]])
-            return self._store({"model.safetensors": weights, "model.json": self.name})
+            return self._store(
+                {"model.safetensors": weights, "model.json": json.dumps({"name": self.name})}
+            )
         if kind == "score":
             return self._store({"metrics.json": key.digest})
         rows = {name: frames for name, (_, frames) in self.clips.items()}

@@ -6,13 +6,15 @@ from collections.abc import Iterator
 
 from pipelines import params
 from pipelines.graph.kind import Entry, Param, Splits, StageKind, Unit, code
+from pipelines.graph.kinds import held_out
 from pipelines.graph.kinds.shared import HR_CLIPS, NETWORK, TRUTH
 from pipelines.graph.study import Study
 
 
 def _entries(study: Study) -> Iterator[Entry]:
     for name, start in study.loaded.starts.items():
-        yield Entry(name, {"network": start.network, "corpus": start.corpus}, start.corpus)
+        values = {"network": start.network, "corpus": start.corpus}
+        yield Entry(name, values | held_out.values(study, name, start.corpus), start.corpus)
 
 
 START = StageKind(
@@ -23,9 +25,11 @@ START = StageKind(
     arguments="--start ${key}",
     entries=_entries,
     params=(Param("starts.${key}", schema=params.Start, ignored=("corpus",)),),
+    selectors=(held_out.SELECTOR,),
     inputs=(
         HR_CLIPS,
         TRUTH,
+        *held_out.INPUTS,
         code("networks/${item.network}"),
         code("starts/${key}"),
     ),

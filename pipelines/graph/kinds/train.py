@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from pipelines.graph.kind import Entry, Input, Param, Read, Role, Splits, StageKind, Unit
-from pipelines.graph.kinds import guidance, shared
+from pipelines.graph.kinds import guidance, held_out, shared
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import Params, Schedule
@@ -30,6 +30,8 @@ def _entries(study: Study) -> Iterator[Entry]:
         is_from_scratch = experiment.start == SCRATCH
         values["checkpoint"] = None if is_from_scratch else START.at(start=experiment.start)
         values |= guidance.values(study, name, experiment.corpus, experiment.degradation)
+        apart = held_out.values(study, name, experiment.corpus)
+        values |= apart | {"options": values["options"] + apart["options"]}
         yield Entry(name, values, experiment.corpus)
 
 
@@ -52,18 +54,18 @@ TRAIN = StageKind(
     arguments="--experiment ${key}",
     entries=_entries,
     params=(EXPERIMENT, guidance.PROMPT, shared.PROFILE),
-    selectors=guidance.SELECTORS,
+    selectors=(*guidance.SELECTORS, held_out.SELECTOR),
     inputs=(
         shared.HR_CLIPS,
         _STORED_LR,
         guidance.PRIORS,
         START,
+        *held_out.INPUTS,
         shared.NETWORK_CODE,
         shared.PROFILE_CODE,
     ),
     leaves_out={
         **shared.IN_PROFILES,
-        "pipelines.evaluation.leaks": "only warns of test clips that repeat training clips",
         "pipelines.training.validation.by_metric": (
             "in the fingerprint of each profile that has `validate_by`"
         ),

@@ -5,6 +5,7 @@ therefore refreshed before DVC reads it: by our commands, and by `hook.py` for `
 
 It follows from params.yaml, except for its `targets`: stages that a command has asked for by name.
 They stay in the graph, so that their results are kept up to date and pushed like all others.
+A training's dependencies also leave out any corpus that is not available.
 """
 
 from __future__ import annotations
@@ -17,13 +18,15 @@ from typing import Any
 
 import filelock
 
+from pipelines.clips.datasets import locations
 from pipelines.graph import dvc_yaml
 from pipelines.graph.kind import Unit
-from pipelines.graph.registry import kind_of
+from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.graph.study import Study
 from pipelines.params import Params
 from pipelines.params.cells import Selection, select
-from pipelines.runtime.dvc import merging, releases, sources
+from pipelines.runtime.dvc import lockfile, merging, releases, sources
+from pipelines.support import layout
 from pipelines.support.checkout import CELLS
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
@@ -118,7 +121,26 @@ def graph(root: Path, loaded: Params, stages: Iterable[str]) -> Mapping[str, obj
 
 
 def _study(root: Path, loaded: Params, targets: Collection[str]) -> Study:
-    return Study(loaded, targets, from_dvc=loaded.corpora.keys() - sources.local(root, loaded))
+    folders = sources.local(root, loaded)
+    from_dvc = loaded.corpora.keys() - folders
+    return Study(loaded, targets, from_dvc, _unavailable(root, loaded, folders))
+
+
+def _unavailable(root: Path, loaded: Params, folders: Mapping[str, str]) -> set[str]:
+    """The corpora whose folder of footage is missing, and that dvc.lock has never seen.
+
+    No training waits for them. One that was ingested elsewhere counts as available, so that a clone
+    has the same graph.
+    """
+    if all((root / folder).exists() for folder in folders.values()):
+        return set()
+    locations.link_all(root, loaded)
+    recorded = lockfile.read(root)
+    unavailable = set()
+    for name, folder in folders.items():
+        if not (root / folder).exists() and kind_writing(layout.HR).stage(name) not in recorded:
+            unavailable.add(name)
+    return unavailable
 
 
 def _read(root: Path) -> dict[str, Any]:

@@ -9,7 +9,7 @@ import logging
 from pathlib import Path
 
 from pipelines import params
-from pipelines.evaluation import results
+from pipelines.evaluation import leaks, results
 from pipelines.evaluation.results import Cell
 from pipelines.runtime.dvc import cells_file, releases
 from pipelines.runtime.reuse import workspace
@@ -22,7 +22,7 @@ def load_results(root: Path) -> list[Cell]:
     """Load all results of a workspace. An outdated one has the reason in its field `outdated`.
 
     All code that shows or uses results loads them here. If only a result's measured cost and timing
-    are outdated, these are removed, and a note says why. If `root` is not a workspace, there are no
+    are outdated, these are removed, and a note says why. `leaks.marked` is applied too. If `root` is not a workspace, there are no
     settings to compare with, so nothing is marked.
 
     Raises:
@@ -35,6 +35,7 @@ def load_results(root: Path) -> list[Cell]:
         reason = "an earlier release made it, and `vsr migrate` has not run"
         return [cell.model_copy(update={"outdated": reason}) for cell in cells]
     root = root.resolve()
+    cells = leaks.marked(cells, params.load(root / "params.yaml"))
     today = workspace.today(root, workspace.FinishedWork(root))
     writers: dict[str, list[str]] = {}
     for stage, run in today.files.locked.items():

@@ -15,6 +15,7 @@ from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.graph.run import STAGE_CODE, Run, folder_of
 from pipelines.graph.stage_name import StageName
 from pipelines.own_code import observed
+from pipelines.params import overlaps
 from pipelines.restoring.external import checksums
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, lockfile, sources
@@ -41,6 +42,7 @@ class FinishedWork:
     """
 
     def __init__(self, root: Path, *, pull: bool = False) -> None:
+        self._root = root
         self.cache = Cache(integrity.repository(root), pull=pull)
         self._records = Records(root)
         run_cache = Path(integrity.repository(root).stage_cache.cache_dir)
@@ -48,7 +50,8 @@ class FinishedWork:
         of_tensors = partial(tensors.digest_of_cached, root, self.cache)
         self.contents = Contents(self._read, self._runs_with_output, self._download, of_tensors)
         significant = partial(observed.significant, observed.all_first_states(root))
-        self.keys = Keys(self.contents, cache(partial(option_defaults.find, root)), significant)
+        defaults = cache(partial(option_defaults.find, root))
+        self.keys = Keys(self.contents, defaults, significant, self._left_out)
         self.index = Index(self.keys, self._runs_of_kind)
 
     def supersede(self, runs: Collection[Run]) -> None:
@@ -74,6 +77,29 @@ class FinishedWork:
             for md5, content in self.contents.seen.items():
                 if self._read_description(md5) is None:
                     atomic.write(self._descriptions / md5, content)
+
+    def _left_out(self, training: Run) -> set[str]:
+        """The clips that a training would leave out, judged by the HR clips that are here.
+
+        Clips that are not ingested yet cannot be searched. If a whole store is missing, as in a
+        clone, all that the last run left out is taken to stay out.
+        """
+        clips: set[str] = set()
+        for output in training.outs:
+            name = Path(output).name
+            if overlaps.held_out_corpora(self._loaded, name):
+                from pipelines.training import left_out  # it imports OpenCV
+
+                clips |= left_out.clips(left_out.find(self._root, self._loaded, name))
+                stores = [path for path in training.inputs if folder_of(path) == layout.HR]
+                if not all((self._root / path).exists() for path in stores):
+                    last_run = next(self._runs_with_output(output), training)
+                    clips |= self.contents.left_out(last_run.output())
+        return clips
+
+    @cached_property
+    def _loaded(self) -> params.Params:
+        return params.load(self._root / "params.yaml")
 
     def _read(self, md5: str) -> bytes | None:
         if self.cache.check(md5):

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines.clips.store import MANIFEST
 from pipelines.clips.video.images import read_picture
 from pipelines.evaluation import metrics, results
 from pipelines.evaluation.results import Cost, Result, Timing
@@ -67,7 +68,8 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
         run_key=record["run_key"],
         params=record["params"],
         tags=tags,
-        inputs=_datasets(inputs, "training"),
+        # A manifest stands for a corpus that was only searched for repeated clips.
+        inputs=[each for each in _datasets(inputs, "training") if not each[0].endswith(MANIFEST)],
         experiment=METHODS,
     )
     if TRAINED in tags:  # now, so that its curves can be watched before the first report

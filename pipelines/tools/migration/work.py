@@ -8,6 +8,7 @@ from itertools import product
 from pathlib import Path
 
 from pipelines import params
+from pipelines.clips.store import MANIFEST
 from pipelines.graph.kind import Unit
 from pipelines.graph.kinds import guidance
 from pipelines.graph.registry import kind_of
@@ -120,8 +121,12 @@ def _as_with_placeholders(stage: lineage.Stage, before: Entries, work: FinishedW
     Returns None if its priors or its prompt have changed since its guide was written.
     """
     name = StageName(stage.name)
+    inputs = {}
+    for path, md5 in stage.inputs.items():
+        if path != layout.HR and not path.endswith(MANIFEST):  # the held-out corpora are new
+            inputs[path] = md5
     if name.kind != "train":
-        return Run("", stage.params, stage.inputs, {})
+        return Run("", stage.params, inputs, {})
     outputs: dict[str, str] = {}
     for entry in before.values():
         outputs |= hashes(entry, "outs")
@@ -140,5 +145,5 @@ def _as_with_placeholders(stage: lineage.Stage, before: Entries, work: FinishedW
         return None
     for read in f"{layout.LR}/{pair}", f"{layout.TRAINED}/{experiment.start}":
         data[read] = outputs.get(read, "")  # a placeholder, unless the next line replaces it
-    data |= {each: md5 for each, md5 in stage.inputs.items() if each not in priors}
+    data |= {each: md5 for each, md5 in inputs.items() if each not in priors}
     return Run("", stage.params | {"params.yaml": values}, data, {})

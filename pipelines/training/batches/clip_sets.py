@@ -20,21 +20,22 @@ Cuts = Mapping[str, Sequence[int]]
 
 MOST_HELD_OUT = 8
 
+REPEATS = "repeats the held-out clip"
+"""What a note or an error says of a training clip that is a copy."""
+
 
 @dataclass(frozen=True)
 class ClipSet:
     """The `clips` that training crops are drawn from, and those `held_out` for validation.
 
     `notes` are for the model card, and name the clips that are not trained on. `shots` are the
-    runs of frames in `clips` that a crop may lie in. `copies` are the names of the clips that are
-    left out because they repeat one of `held_out`.
+    runs of frames in `clips` that a crop may lie in.
     """
 
     clips: list[Clip]
     held_out: list[Clip]
     notes: list[Note]
     shots: list[tuple[Clip, range]] = field(default_factory=list)
-    copies: tuple[str, ...] = ()
 
 
 def clip_set(
@@ -87,9 +88,7 @@ def clip_set(
     clips = [clip for clip in clips if clip.name not in held_out]
     copies = repeats(store, [clip.name for clip in clips], store, list(held_out))
     if copies:
-        named = listed(
-            {name: f"repeats the held-out clip {twin!r}" for name, twin in copies.items()}
-        )
+        named = listed({name: f"{REPEATS} {twin!r}" for name, twin in copies.items()})
         notes.append(Note(f"left out of the training: {named}"))
         clips = [clip for clip in clips if clip.name not in copies]
         if not clips:
@@ -97,7 +96,7 @@ def clip_set(
                 f"every {split} clip of {store.path} repeats one that is held out for `keep: best` "
                 f"or `patience` ({named}): add other footage."
             )
-    return ClipSet(clips, list(held_out.values()), notes, _shots_of(clips, shots), tuple(copies))
+    return ClipSet(clips, list(held_out.values()), notes, _shots_of(clips, shots))
 
 
 def _shots_of(clips: list[Clip], shots: Mapping[str, list[T]]) -> list[T]:

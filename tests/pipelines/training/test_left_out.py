@@ -1,5 +1,7 @@
 """Footage that repeats a test or validation clip is not trained on, or else is not ranked."""
 
+import shutil
+
 import cv2
 import numpy as np
 import pytest
@@ -8,6 +10,8 @@ from skimage import data
 from pipelines.clips import repeats
 from pipelines.clips.store import Store
 from pipelines.evaluation import leaks, results
+from pipelines.graph import dvc_yaml
+from pipelines.graph.study import Study
 from pipelines.params import Suite, overlaps
 from pipelines.report.analysis import answer, claims, gains
 from pipelines.runtime.tracking.model_registry import best
@@ -20,6 +24,7 @@ from tests.support.claims import NARROW, WIDE, checked, tree, write
 
 def store(path, clips):
     path.parent.mkdir(parents=True, exist_ok=True)
+    shutil.rmtree(path.with_name(f"{path.name}-parts"), ignore_errors=True)
     return moving.store(
         path,
         {name: (split, [{"rgb": f} for f in frames]) for name, (split, frames) in clips.items()},
@@ -116,9 +121,11 @@ def test_repeats_are_found_between_published_corpora_and_for_every_later_trainin
     allowed = left_out.find(tmp_path, checked(study(overlaps=["reds4"])), "wide_1")
     assert left_out.clips(allowed) == {"001"}
 
-    left_out.check_any_remains(found, hr / "reds")
+    assert left_out.announce(tmp_path, with_fine_tuning(study()), "wide_1") == found
+    shutil.rmtree(hr / "reds4")
+    store(hr / "reds4", {"000": ("test", cat), "003": ("test", stars)})
     with pytest.raises(VSRError, match="every training clip of reds repeats.*`overlaps`"):
-        left_out.check_any_remains([*found, found[0] | {"clip": "003"}], hr / "reds")
+        left_out.announce(tmp_path, with_fine_tuning(study()), "wide_1")
 
 
 def test_a_training_needs_no_corpus_that_cannot_hold_its_clips():
@@ -126,6 +133,20 @@ def test_a_training_needs_no_corpus_that_cannot_hold_its_clips():
     assert overlaps.held_out_corpora(with_fine_tuning(study()), "narrow_1") == ["reds4"]
     with pytest.raises(VSRError, match="experiments.wide_1.*red4"):
         checked(study(overlaps=["red4"]))
+
+
+def test_a_training_waits_for_the_available_test_corpora_however_many_there_are():
+    def slot(made, **facts):
+        item = dvc_yaml.graph(Study(checked(made), **facts))["train"]["wide_1"]
+        return {path for path in item["held_out"] if path.startswith("data/hr")}, item["options"]
+
+    made = study()
+    assert slot(made) == ({"data/hr/reds4/manifest.parquet"}, " --held-out reds4")
+    assert slot(made, unavailable=["reds4"]) == (set(), "")
+    for number in range(5):
+        made["corpora"][f"test_{number}"] = made["corpora"]["reds4"]
+        made["tests"]["corpora"][f"test_{number}"] = made["tests"]["corpora"]["reds4"]
+    assert slot(made)[0] == {"data/hr"}
 
 
 @pytest.mark.parametrize("how", ["overlaps", "split"])

@@ -10,7 +10,15 @@ from pathlib import Path
 from pipelines import params
 from pipelines.clips import places, synthetic, video
 from pipelines.clips.captions.sources import with_captions
-from pipelines.clips.corpora import own_footage, pairs, rdg, selection
+from pipelines.clips.corpora import (  # noqa: F401  # importing a layout registers it
+    own_footage,
+    pairs,
+    rdg,
+    reds,
+    selection,
+    testsets,
+    vimeo90k,
+)
 from pipelines.clips.corpora.registry import LAYOUTS
 from pipelines.clips.corpora.source_clips import (
     FRAMES_FPS,

@@ -138,10 +138,6 @@ class Section:
     frames: list[Chart]
 
 
-Titled, Shown = Chart, Section
-"""The names of these classes in release 0.2."""
-
-
 def write(
     params: Params,
     results: Iterable[Cell],

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import pickle
 import struct
+import subprocess
+import sys
 import zlib
 from collections.abc import Sequence
 from pathlib import Path
@@ -304,3 +306,12 @@ def test_real_frames(shared_data: Path) -> None:
     (walk,) = [clip for clip in clips if clip.name == "walk"]
     with open_clip(walk) as opened:
         assert sum(frame["rgb"].shape == (480, 720, 3) for frame in opened.frames) == 47
+
+
+def test_importing_the_readers_registers_the_published_layouts():
+    """In a process of its own, since other tests import these modules themselves."""
+    program = (
+        "from pipelines import params; from pipelines.clips.readers import LAYOUTS;"
+        "assert {params.Reds, params.TestSet, params.Vimeo90k} <= LAYOUTS.keys()"
+    )
+    subprocess.run([sys.executable, "-c", program], check=True)

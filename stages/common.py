@@ -22,7 +22,7 @@ from pipelines.runtime import keyed_code
 from pipelines.runtime.dependencies import our_code, snapshots
 from pipelines.runtime.dvc import lineage
 from pipelines.runtime.hooks import hook
-from pipelines.runtime.storage import integrity, unrecorded
+from pipelines.runtime.storage import integrity, unrecorded, user_files
 from pipelines.support import checkout
 from pipelines.support.console import logs, status
 from pipelines.support.console.exits import translate_errors
@@ -183,8 +183,8 @@ def begin(job: Job) -> lineage.Stage:
         The stage, which must be passed to `end`.
 
     Raises:
-        VSRError: params.yaml is invalid, DVC does not know the stage, or its code was edited during
-            the import.
+        VSRError: params.yaml is invalid, DVC does not know the stage, its code was edited during
+            the import, or an output has a file that we did not write.
     """
     # The entry comes from params.yaml, whose errors we report more clearly than DVC does.
     name = job.kind.stage(job.entry.key)
@@ -195,6 +195,7 @@ def begin(job: Job) -> lineage.Stage:
     integrity.check_inputs(ROOT, stage.inputs)
     unrecorded.free_recorded(ROOT)  # else finished stages' work folders pile up in `dvc repro`
     lineage.start_work(stage)
+    user_files.check(ROOT, [out for out in stage.outs if not out.is_file()])
     if unrecorded.restore(stage):
         end(stage)
         status.say_reused(

@@ -8,6 +8,7 @@ from pipelines.graph.kinds.preflight import CODE
 from pipelines.runtime import experiments
 from pipelines.runtime.dependencies import fingerprints, snapshots
 from pipelines.runtime.dvc import cells_file, releases
+from pipelines.runtime.storage import user_files
 from pipelines.support.checkout import CELLS
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, Job, main
@@ -25,6 +26,7 @@ def run(job: Job) -> None:
         )
     experiments.prepare(ROOT, os.environ)
     fingerprints.write(ROOT)
+    user_files.check(ROOT, [ROOT / fingerprints.FOLDER])  # DVC would record and push them
     snapshots.keep_all(ROOT)
 
 

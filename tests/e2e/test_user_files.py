@@ -43,7 +43,7 @@ def test_every_kind_of_stage_stops_at_a_users_file(tmp_path):
         for stage in one_of_each.values():
             if outs := [Path(out.fs_path) for out in stage.outs if not out.persist]:
                 folders[stage.name] = outs[-1]
-    assert len(folders) >= 10
+    assert {"ingest", "degrade", "train", "restore", "score"} < one_of_each.keys()
     files = put([folder / "mine/0.png" for folder in folders.values()])
 
     said = project.run(
@@ -80,16 +80,17 @@ def project(tmp_path):
 def test_every_command_keeps_a_users_files(project):
     root = project.root
     project.run("vsr", "repro")
+    files = put([root / "figures/main.pdf"])
+    assert "main.pdf would be lost" in project.run("vsr", "report", "--figure", "main", status=1)
     ours = [root / ".vsr", root / ".vsr/work", root / ".vsr/states"]
     for top in "data", "results", "report":
         ours += [root / top, *(path for path in (root / top).rglob("*") if path.is_dir())]
-    files = put([*(folder / "mine/notes.json" for folder in ours), root / "figures/main.pdf"])
+    files += put([folder / "mine/notes.json" for folder in ours])
 
     for command, status in (
         (("vsr", "repro"), 1),
         (("vsr", "report"), 1),
-        (("vsr", "report", "--figure", "main"), 1),
-        (("dvc", "repro", "--keep-going"), 255),
+        (("dvc", "repro"), 255),
         (("dvc", "repro", "--single-item", "report"), 255),
         (("dvc", "exp", "run"), 1),
         (MAKE_CLEAN, 1),
@@ -101,7 +102,6 @@ def test_every_command_keeps_a_users_files(project):
 
     # The files between the outputs are in nobody's way.
     outputs = [root / path for outs in project.locked().values() for path in outs]
-    outputs.remove(root / "data/code")
     for file in [file for file in files if any(map(file.is_relative_to, outputs))]:
         files.remove(file)
         file.unlink()

@@ -73,10 +73,9 @@ def reserve(root: Path, path: Path, recognise: Callable[[set[str]], set[str]]) -
     Raises:
         VSRError: it has another file.
     """
-    present = names_in(path)
-    if unknown := present - written(root, path):
+    if unknown := names_in(path) - written(root, path):
         refuse(path, unknown - recognise(unknown))
-    record(root, path, present)
+        record(root, path, written(root, path) | unknown)
     _reserved[path] = root
 
 
@@ -92,9 +91,9 @@ def before_replacing(path: Path, draft: Path) -> None:
         VSRError: somebody has put a file there since.
     """
     if root := _reserved.get(path):
-        ours = written(root, path)
-        refuse(path, names_in(path) - ours)
-        record(root, path, ours | names_in(draft))
+        present = names_in(path)
+        refuse(path, present - written(root, path))
+        record(root, path, present | names_in(draft))  # a kill may leave either
 
 
 def refuse(path: Path, foreign: Collection[str]) -> None:

@@ -20,6 +20,12 @@ BETTER = 0.7
 MUCH_BETTER = 0.5
 """Likewise for estimated flow, which also follows shadows, reflections and jitter."""
 
+UNEXPLAINED = (
+    "its motion vectors do not fit the frames: export those to the previous frame, in pixels, with "
+    "y up"
+)
+"""The one result of `misfit` that right vectors can have too, as where a mirror fills the frame."""
+
 _SIGNS = {
     (1, 1): "",
     (1, -1): "have y down",
@@ -97,10 +103,7 @@ def misfit(pairs: Sequence[Pair]) -> str | None:
             "its motion vectors are zero although the frames move: render them again, in Blender "
             "without motion blur"
         )
-    return (
-        "its motion vectors do not fit the frames: export those to the previous frame, in pixels, "
-        "with y up"
-    )
+    return UNEXPLAINED
 
 
 def _grey(frame: np.ndarray) -> np.ndarray:

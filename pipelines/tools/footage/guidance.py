@@ -187,7 +187,9 @@ def _in_turn(steps: Sequence[Computing]) -> Guiding:
 def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
     """The frames of a rendered clip, and its priors from the G-buffer file beside each frame.
 
-    Reports motion vectors that do not fit, unless the clip is among the `checked`, and adds it.
+    Raises:
+        VSRError: its motion vectors are zero or in another convention. They are checked unless the
+            clip is among the `checked`, to which it is then added.
     """
     from pipelines.clips.corpora import own_footage
     from pipelines.priors import computed
@@ -201,22 +203,25 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
     frames = Frames(folder, tuple(file.name for file in clip.files))
     rendered = own_footage.with_buffers(frames, folder.entries().files, "or choose other weights")
     if clip.path not in checked:
-        checked.add(clip.path)
         _check_motion(clip, rendered)
+        checked.add(clip.path)
     buffers = (rendered.read_buffers(file, clip.size) for file in rendered.buffers)
     return clip.frames(), computed.by_kind(buffers, network.priors)
 
 
 def _check_motion(clip: Footage, rendered: Frames) -> None:
-    from pipelines.priors.motion_vectors import misfit, spread
+    from pipelines.priors.motion_vectors import UNEXPLAINED, misfit, spread
 
     pairs = []
     for t in spread(clip.count):
         before, frame = replace(clip, files=clip.files[t - 1 : t + 1]).frames()
         buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
         pairs.append((before, frame, buffers["flow_backward"]))
-    if fault := misfit(pairs):
+    fault = misfit(pairs)
+    if fault == UNEXPLAINED:
         log.info(f"{clip.path.name}: {fault}.")
+    elif fault:
+        raise VSRError(f"{clip.path.name}: {fault}.")
 
 
 DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}

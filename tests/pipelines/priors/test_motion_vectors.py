@@ -54,12 +54,12 @@ def test_a_corpus_is_checked_in_its_stores(tmp_path):
     assert "point forward in time" in fault
 
 
-def test_restore_reports_them_once(vsr, tmp_path):
+def test_restore_refuses_another_convention(vsr, tmp_path):
     (source := tmp_path / "in").mkdir()
     for t, frame in enumerate(FRAMES):
         Image.fromarray(frame).save(source / f"{t}.png")
         buffers = {"depth": FLOW[..., 0], "normals": 0 * frame, "motion": FLOW, "albedo": frame}
         np.savez(source / f"{t}.npz", **buffers)
     done = vsr("restore", source, tmp_path / "out", "--weights", "rdg_lite")
-    assert done.code == 0 and done.err.count("in: its motion vectors") == 1
-    assert "have y down" in done.err
+    assert done.code == 1 and done.err.count("in: its motion vectors") == 1
+    assert "have y down" in done.err and not (tmp_path / "out").exists()

@@ -122,7 +122,8 @@ def module() -> None:
     process = _read_line(replies)
     if not process:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, forwarded)
-        os.execv(sys.executable, [sys.executable, *sys.argv[1:]])
+        options = ["-P"] if os.environ.pop("FORKED_WITH_SAFE_PATH", None) else []
+        os.execv(sys.executable, [sys.executable, *options, *sys.argv[1:]])
     for number in forwarded:
         signal.signal(number, lambda number, frame: _signal(int(process), number))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, forwarded)

@@ -36,6 +36,12 @@ from typing import NoReturn
 ADDRESS = "VSR_FORK_SERVER"
 """Environment variable with the path of the server's socket."""
 
+_SAFE_PATH = "FORKED_WITH_SAFE_PATH"
+"""Carries Python's option `-P` to a forked module, which removes the variable.
+
+`PYTHONSAFEPATH` would reach the scripts that it starts, and hide their neighbours from them.
+"""
+
 CLIENT = Path(__file__).with_name("fork_client.py")
 
 WORKER_MODULES = (
@@ -118,7 +124,7 @@ def forked_workers(on_demand: bool = False) -> Iterator[None]:
     python = Path(folder, "python")
     client = shlex.join([sys.executable, "-IS", str(CLIENT)])
     plain = shlex.quote(sys.executable)
-    safe = 'test "$1 $2" = "-P -m" && shift && export PYTHONSAFEPATH=1'
+    safe = f'test "$1 $2" = "-P -m" && shift && export {_SAFE_PATH}=1'
     forked = f'case "$*" in {_ALWAYS_RUN}) false;; *"-m stages."*) ;; *) false;; esac'
     choice = f'{forked} || exec {plain} "$@"\n' if on_demand else ""
     python.write_text(
@@ -364,7 +370,8 @@ def _run() -> None:
     """Run the module or script that `sys.argv` names, as `__main__`."""
     if sys.argv[0] == "-m":
         _mask_signals(signal.SIG_UNBLOCK)
-        sys.path[:0] = [] if os.environ.get("PYTHONSAFEPATH") else [os.getcwd()]
+        is_safe = os.environ.pop(_SAFE_PATH, None) or os.environ.get("PYTHONSAFEPATH")
+        sys.path[:0] = [] if is_safe else [os.getcwd()]
         name = sys.argv.pop(1)
         with suppress(OSError):  # /proc can be read-only
             Path("/proc/self/comm").write_text(name.rpartition(".")[2])  # for `ps` and `top`

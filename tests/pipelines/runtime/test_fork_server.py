@@ -244,6 +244,24 @@ def test_a_module_runs_as_with_python(probe: Path) -> None:
     assert missing.returncode == 1 and "No module named missing" in missing.stderr
 
 
+def test_the_safe_path_of_a_stage_does_not_reach_the_scripts_that_it_starts(
+    probe: Path, tmp_path: Path
+) -> None:
+    stage = (
+        "import os, subprocess, sys; assert os.getcwd() not in sys.path; "
+        "subprocess.check_call([sys.executable, 'tool.py'])"
+    )
+    (tmp_path / "tool.py").write_text("import neighbour")
+    (tmp_path / "neighbour.py").write_text("print('found')")
+    done = subprocess.run(
+        [forked_python() or "", "-P", "-m", "timeit", "-n1", "-r1", stage],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == 0 and done.stdout.startswith("found\n"), done.stderr
+
+
 def test_a_script_runs_as_with_python(probe: Path) -> None:
     """A stage that someone adds may be `python script.py`."""
     (probe / "script.py").write_text(

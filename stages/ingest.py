@@ -113,8 +113,7 @@ def ingest(job: Job) -> None:
     if corpus.kind in ("gbuffers", "rdg"):
         for stores in outputs, rendered:
             frames, buffers = (Store(path) for path, _ in stores.values())
-            for fault in motion_vectors.misfits(frames, buffers):
-                log.warning(fault)
+            motion_vectors.check_stores(frames, buffers)
     ingested.confirm()
     end(stage)
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import logging
+from collections.abc import Sequence
 from functools import partial
 from itertools import islice
 
@@ -10,6 +11,9 @@ import cv2
 import numpy as np
 
 from pipelines.clips.store import Store
+from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
 
 CLIPS = 8
 """The clips of a corpus that are checked. A convention is that of the renderer, so a few show it."""
@@ -20,7 +24,7 @@ BETTER = 0.7
 MUCH_BETTER = 0.5
 """Likewise for estimated flow, which also follows shadows, reflections and jitter."""
 
-UNEXPLAINED = (
+_UNEXPLAINED = (
     "its motion vectors do not fit the frames: export those to the previous frame, in pixels, with "
     "y up"
 )
@@ -43,15 +47,28 @@ def spread(count: int) -> range:
     return range(1, count, -(-count // 7))
 
 
-def misfits(frames: Store, buffers: Store) -> Iterator[str]:
-    """Yield `misfit` for the first `CLIPS` clips that have vectors in `buffers`, with their source."""
+def check(pairs: Sequence[Pair], source: str) -> None:
+    """Check the motion vectors of the clip `source`, and warn if they fit no known convention.
+
+    Raises:
+        VSRError: they are zero, or in another convention.
+    """
+    fault = misfit(pairs)
+    if fault == _UNEXPLAINED:
+        log.warning(f"{source}: {fault}.")
+    elif fault:
+        raise VSRError(f"{source}: {fault}.")
+
+
+def check_stores(frames: Store, buffers: Store) -> None:
+    """`check` the first `CLIPS` clips that have vectors in `buffers`."""
     for name in islice(buffers.clips, CLIPS):
         if "flow_backward" not in buffers.columns(name):
             continue
         clip, read = frames.clip(name), partial(frames.frame, name)
         flow = partial(buffers.frame, name, column="flow_backward")
-        if fault := misfit([(read(t - 1), read(t), flow(t)) for t in spread(clip.frames)]):
-            yield f"{clip.attributes.source}: {fault}."
+        pairs = [(read(t - 1), read(t), flow(t)) for t in spread(clip.frames)]
+        check(pairs, str(clip.attributes.source))
 
 
 def misfit(pairs: Sequence[Pair]) -> str | None:
@@ -103,7 +120,7 @@ def misfit(pairs: Sequence[Pair]) -> str | None:
             "its motion vectors are zero although the frames move: render them again, in Blender "
             "without motion blur"
         )
-    return UNEXPLAINED
+    return _UNEXPLAINED
 
 
 def _grey(frame: np.ndarray) -> np.ndarray:

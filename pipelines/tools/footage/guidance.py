@@ -210,18 +210,14 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
 
 
 def _check_motion(clip: Footage, rendered: Frames) -> None:
-    from pipelines.priors.motion_vectors import UNEXPLAINED, misfit, spread
+    from pipelines.priors.motion_vectors import check, spread
 
     pairs = []
     for t in spread(clip.count):
         before, frame = replace(clip, files=clip.files[t - 1 : t + 1]).frames()
         buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
         pairs.append((before, frame, buffers["flow_backward"]))
-    fault = misfit(pairs)
-    if fault == UNEXPLAINED:
-        log.info(f"{clip.path.name}: {fault}.")
-    elif fault:
-        raise VSRError(f"{clip.path.name}: {fault}.")
+    check(pairs, clip.path.name)
 
 
 DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}

@@ -5,7 +5,8 @@ import pytest
 from PIL import Image
 from skimage import data
 
-from pipelines.priors.motion_vectors import misfit, misfits
+from pipelines.priors.motion_vectors import check_stores, misfit
+from pipelines.support.errors import VSRError
 from tests.support.moving import store
 
 FRAMES = [
@@ -50,8 +51,8 @@ def test_a_corpus_is_checked_in_its_stores(tmp_path):
     flows = {"right": FLOW, "flipped": -FLOW}
     frames = store(tmp_path / "lr", {n: ("test", [{"rgb": f} for f in FRAMES]) for n in flows})
     clips = {name: ("test", [{"flow_backward": flow}] * 5) for name, flow in flows.items()}
-    (fault,) = misfits(frames, store(tmp_path / "buffers", clips))
-    assert "point forward in time" in fault
+    with pytest.raises(VSRError, match="point forward in time"):
+        check_stores(frames, store(tmp_path / "buffers", clips))
 
 
 def test_restore_refuses_another_convention(vsr, tmp_path):

@@ -32,7 +32,7 @@ _DEGRADATIONS = params.FILES["recipes"].as_posix()
 _SAME_AS_UNSET = {
     "training.keep": "last",
     "training.validate_by": "psnr",
-    "training.within_shots": False,
+    "training.within_shots": True,
     "training.keep_misregistration": False,
     "adaptation.between": False,
     "offsets": {},

@@ -22,12 +22,11 @@ DEFAULTS = Path("recipes/defaults.yaml")
 class Defaults(Strict):
     """The content of recipes/defaults.yaml: keys for all training recipes that do not set them.
 
-    `vsr init` writes this file. New workspaces can thus get a better default, while the results of
-    workspaces without the file stay the same.
+    The file is optional. Workspaces of the releases 0.7 to 0.10 have it.
     """
 
     within_shots: bool | None = None
-    """Draw no training sample across a scene cut of your own footage."""
+    """With `false`, training samples may span the scene cuts of your own footage."""
 
 
 def completed(methods: dict[str, Any]) -> dict[str, Any]:

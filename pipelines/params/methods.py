@@ -187,8 +187,8 @@ class Training(Schedule, Losses):
     augment: list[Augmentation] | None = optional()
     """Augmentations of your own, which are applied to each sample in this order."""
     within_shots: bool | None = optional()
-    """Draw no sample across a scene cut of your own footage. If it is unset, samples may span
-    cuts, and the training warns of them. `vsr init` sets it in recipes/defaults.yaml."""
+    """With `false`, samples may span the scene cuts of your own footage, as in BasicSR. By default
+    none does."""
     degradation: Recipe | None = None
     """Degrade HR crops by these steps in every training step, instead of reading LR clips. If the
     bicubic step has a range of scales, one scale is drawn per training step."""

@@ -33,12 +33,6 @@ _RESERVED = (
 )
 """Paths that must not exist yet, because a new workspace would overwrite them."""
 
-NEW_DEFAULTS = (
-    "# Keys for all training recipes that do not set them.\n"
-    "within_shots: true    # no training sample spans a scene cut of your own footage\n"
-)
-"""A file of defaults for new workspaces only. In a migrated one it would change trainings."""
-
 
 def params_of(names: Iterable[str], text: str | None = None) -> studies.Merged:
     """Build a params.yaml of the named studies, added to a `text` or to an empty file.
@@ -51,7 +45,7 @@ def params_of(names: Iterable[str], text: str | None = None) -> studies.Merged:
 
 def load_studies(names: Sequence[str], text: str | None = None) -> Params:
     """The validated params of a new workspace with these studies. See `params_of`."""
-    texts = {Path("params.yaml"): params_of(names, text).text, DEFAULTS: NEW_DEFAULTS}
+    texts = {Path("params.yaml"): params_of(names, text).text}
     return yaml_editor.check(SHIPPED, texts | studies.recipes(SHIPPED, names))
 
 
@@ -81,7 +75,7 @@ def create(
             "choose another folder, or if it is a workspace, run `vsr add` or `vsr migrate` in it."
         )
     texts = {**templates.files(root), **(replaced or {}), Path("params.yaml"): params}
-    texts |= {DEFAULTS: NEW_DEFAULTS, **schemas.files()}
+    texts |= schemas.files()
     words = re.findall("[a-z0-9]+", root.name.lower())
     texts[PROJECT] = f"{'-'.join([*words, secrets.token_hex(3)])}\n"
     with ExitStack() as undo:

@@ -59,7 +59,13 @@ def outdate(entry: Entry) -> None:
 def trains_differently(root: Path, loaded: Params, stage: str, release: str | None) -> bool:
     """Whether a stage gives other weights today than in an earlier `release`, None before 0.9."""
     recipe = costs.schedules(loaded).get(stage)
-    if recipe is None or release == "0.10":
+    if recipe is None:
+        return False
+    from pipelines.tools.migration import wrong_trainings  # it imports torch, which takes seconds
+
+    if wrong_trainings.was_wrong(root, loaded, StageName(stage).key, recipe):
+        return True
+    if release == "0.10":  # it had fixed the faults below
         return False
     if (release is None and rate_rose(recipe)) or _scheduler_stood_still(recipe):
         return True

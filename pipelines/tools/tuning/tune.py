@@ -97,7 +97,7 @@ def restore_command(clip: Path, sample: Sample, root: Path, scale: int) -> str:
     source, destination, best = (
         f"./{path}" if str(path).startswith("-") else str(path) for path in paths
     )
-    options = ["--scale", str(scale)] * (scale != 4) + ["--deinterlace"] * bool(sample.part.fields)
+    options = ["--scale", str(scale)] * (scale != 4)
     return shlex.join(["vsr", "restore", source, destination, "--weights", best, *options])
 
 

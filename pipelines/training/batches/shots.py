@@ -19,9 +19,8 @@ def cuts_to_avoid(
 ) -> tuple[Cuts, list[Note]]:
     """Find the scene cuts in a corpus's training clips; return those to avoid, and notes on them.
 
-    The cuts are returned only if the recipe has `within_shots: true`. If that key is not set, there
-    is only a warning that samples span cuts. Nothing is searched with `within_shots: false`, with
-    samples of one frame, or if the corpus is not the user's own footage.
+    Nothing is searched with `within_shots: false`, with samples of one frame, or if the corpus is
+    not the user's own footage.
 
     Args:
         stores: the folder with the HR store of each corpus.
@@ -37,7 +36,4 @@ def cuts_to_avoid(
     if not found:
         return {}, []
     counts = listed({name: f"has {len(starts)}" for name, starts in found.items()})
-    if training.within_shots:
-        return found, [Note(f"its samples avoid the scene cuts ({counts})")]
-    advice = "set `within_shots: true` in the recipe"
-    return {}, [Note(f"some samples span scene cuts ({counts}): {advice}", "warning")]
+    return found, [Note(f"its samples avoid the scene cuts ({counts})")]

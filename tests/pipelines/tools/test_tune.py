@@ -218,8 +218,10 @@ def test_an_interlaced_clip_is_deinterlaced(tmp_path):
         "-flags",
         "+ildct+ilme",
     )
-    assert tune.restore_command(source, open_sample(source), Path("out"), 2).endswith(
-        "--weights out/best.safetensors --scale 2 --deinterlace"
+    sample = open_sample(source)
+    assert sample.part.fields
+    assert tune.restore_command(source, sample, Path("out"), 2).endswith(
+        "--weights out/best.safetensors --scale 2"
     )
 
 

@@ -51,25 +51,24 @@ def pan(photo, frames=12):
     return np.stack([photo[60:204, 90 + 2 * t : 282 + 2 * t] for t in range(frames)])
 
 
-@pytest.mark.parametrize("is_new", [True, False])
+@pytest.mark.parametrize("within_shots", [None, False])
 @pytest.mark.parametrize("in_step", [True, False])
-def test_only_a_new_workspace_keeps_its_samples_within_shots(is_new, in_step, root):
-    if not is_new:
-        (root / inheritance.DEFAULTS).unlink()
+def test_samples_stay_within_shots_by_default(within_shots, in_step, root):
     loaded = params.load(root / "params.yaml")
     steps = loaded.recipes["bi_x4"] if in_step else None
-    changes = {"crop": 4, "clip_length": 4, "degradation": steps}
+    changes = {"crop": 4, "clip_length": 4, "degradation": steps, "within_shots": within_shots}
     training = loaded.methods["basicvsr"]["small"].training.model_copy(update=changes)
     video = np.concatenate([pan(data.chelsea() // 4, 7), pan(data.coffee() // 4 + 190, 6)])
     hr, lr = (
         store(root / name, {"a": ("train", clip), "t": ("test", clip)})
         for name, clip in (("own", video), ("lr", video[:, ::4, ::4].copy()))
     )
-    cuts, (note,) = cuts_to_avoid(loaded, "own", training, root)
+    cuts, notes = cuts_to_avoid(loaded, "own", training, root)
     batch = source(training, hr, None if in_step else lr, {}, cuts).batch(0, range(60))
     bright_frames = set((batch["hr"].mean((2, 3, 4)) > 0.5).sum(1).tolist())
-    assert bright_frames == ({0, 4} if is_new else {0, 1, 2, 3, 4})
-    assert note.level == ("info" if is_new else "warning") and "'a' has 1" in note
+    is_default = within_shots is None
+    assert bright_frames == ({0, 4} if is_default else {0, 1, 2, 3, 4})
+    assert ("'a' has 1" in " ".join(notes)) == is_default
 
 
 def test_the_defaults_are_a_dependency_of_trainings(root):
@@ -92,7 +91,7 @@ def test_the_schemas_accept_what_is_shipped_and_refuse_a_misspelt_key(root):
             json.loads(((root / file).parent / link).read_text())
         )
 
-    for file in "params.yaml", inheritance.DEFAULTS, *params.FILES.values():
+    for file in "params.yaml", *params.FILES.values():
         validator(file).validate(yaml_files.read(root / file))
     for study in (checkout.SHIPPED / "studies").glob("claims_*.yaml"):
         tree = yaml_files.read(checkout.SHIPPED / "params.yaml")

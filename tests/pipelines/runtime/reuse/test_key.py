@@ -33,7 +33,7 @@ def train_with(**keys):
 WITHOUT_EFFECT = {
     "nothing": lambda p: None,
     "seed_written_out": lambda p: p.experiment.update(seed=0),
-    "defaults_written_out": train_with(groups=[], upright=False, keep="last", within_shots=False),
+    "defaults_written_out": train_with(groups=[], upright=False, keep="last", within_shots=True),
     "option_written_out": lambda p: p.profile.update(options={"channels": 16}),
     "no_options": lambda p: p.profile.update(options={}, adaptation=None),
     "float_for_int": train_with(clip_gradients=1.0),

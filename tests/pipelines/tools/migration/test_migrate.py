@@ -47,6 +47,7 @@ from tests.support import moving
 
 FIRST, SECOND = "8a6e9fb", "d887e7c"
 PARAMS = Path("params.yaml")
+WARMS_UP_AVERAGE = vars(params.Schedule)["warms_up_average"]
 FILES = (PARAMS, *params.FILES.values())
 
 
@@ -54,6 +55,12 @@ FILES = (PARAMS, *params.FILES.values())
 def _environment(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(checkout.CODE))
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path}/mlflow.db")
+
+
+@pytest.fixture(autouse=True)
+def _averages_count_as_right(monkeypatch):
+    """The stored trainings have a few steps, so those with a moving average would all be outdated."""
+    monkeypatch.setattr(params.Schedule, "warms_up_average", False)
 
 
 def unpack(release: str, folder: Path) -> Path:
@@ -326,6 +333,15 @@ def test_a_stage_of_the_user_with_a_name_that_we_need_is_refused(tmp_path):
     edit(root / "dvc.yaml", "  archive:", "  tool:")
     with pytest.raises(VSRError, match="has a stage `tool` of your own.*rename it"):
         plan.make(root)
+
+
+@pytest.mark.slow
+def test_a_training_that_was_lost_in_its_average_is_outdated(tmp_path, monkeypatch):
+    monkeypatch.setattr(params.Schedule, "warms_up_average", WARMS_UP_AVERAGE)
+    root = unpack("be99a7e", tmp_path)  # ten steps with an `ema` of 0.99
+    assert "train@try2" in migrate(root)
+    assert [bool(cell.outdated) for cell in freshness.load_results(root)] == [True]
+    assert "reused" not in " ".join(plan_after_renaming(root, "try2", "final"))
 
 
 def test_imports_of_the_former_package_of_parts_are_rewritten():

@@ -14,13 +14,13 @@ import numpy as np
 import pandas as pd
 
 from pipelines import params
+from pipelines.clips.cuts import Cuts
 from pipelines.clips.media import Reading, open_source
 from pipelines.clips.video.images import to_uint8
 from pipelines.degradations import recipes
 from pipelines.evaluation import flat_frames
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
 from pipelines.networks import create
-from pipelines.restoring.scenes import Cuts
 from pipelines.support import layout
 from pipelines.support.arguments import converting
 from pipelines.support.console import logs

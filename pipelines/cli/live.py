@@ -131,7 +131,7 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
         VSRError: SRC cannot be restored, or has several clips or transparency.
         SystemExit: the reader of standard output has closed the pipe.
     """
-    from pipelines.restoring.scenes import Cuts
+    from pipelines.clips.cuts import Cuts
     from pipelines.tools.footage.estimate import announce
     from pipelines.tools.footage.inputs import open_lr
     from pipelines.tools.footage.piping import stream_format

@@ -30,13 +30,7 @@ from pipelines.clips.storage.layout import (
     is_whole,
     stored_array,
 )
-from pipelines.clips.storage.writer import (
-    SHARD_BYTES,
-    ClipWriter,
-    assemble,
-    finished,
-    part_path,
-)
+from pipelines.clips.storage.writer import SHARD_BYTES, ClipWriter, assemble, finished
 from pipelines.support.disk import checks, files
 from pipelines.support.errors import VSRError, check_version, unknown
 
@@ -51,7 +45,6 @@ __all__ = [
     "Store",
     "assemble",
     "finished",
-    "part_path",
 ]
 
 T = TypeVar("T")

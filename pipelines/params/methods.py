@@ -30,8 +30,7 @@ from pipelines.params.base import (
 )
 from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.optimisation import Learning, Losses, Precision, keeps_initial_weights
-from pipelines.params.own_code import WorkspacePath
-from pipelines.params.own_code import check_reference as check_reference
+from pipelines.params.own_code import WorkspacePath, check_reference
 from pipelines.params.priors import NO_PRIOR, PriorNames, TakenPriors, names_in
 from pipelines.params.protocols import Protocols
 

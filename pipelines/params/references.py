@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING, Any
 from pipelines.params import controls
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Choice, Step, scale_range
-from pipelines.params.methods import SCRATCH as SCRATCH
-from pipelines.params.priors import NO_PRIOR as NO_PRIOR
-from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
+from pipelines.params.methods import SCRATCH
+from pipelines.params.priors import NO_PRIOR, FlowModel, FramesPrior, MaskModel
 from pipelines.params.side import GivenPrior
 from pipelines.support.errors import VSRError, unknown
 

@@ -12,6 +12,7 @@ import numpy as np
 import torch
 
 from models import Network
+from pipelines.clips.cuts import Cuts
 from pipelines.restoring.passes import (
     check_passes,
     chunks_of,
@@ -27,7 +28,7 @@ from pipelines.restoring.restore import (
     prepared,
     restore_passes,
 )
-from pipelines.restoring.scenes import Cuts, restore_scenes
+from pipelines.restoring.scenes import restore_scenes
 from pipelines.restoring.speed import PLAIN, Speed
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError

@@ -28,8 +28,7 @@ class Restore:
         lr: path of the store of LR clips.
         passes: the window length, overlap and mirroring of the passes.
         device: `cpu` or `cuda`.
-        prior: for a network that takes priors, the path of the store that has them all, or that of
-            each prior's store by its keyword.
+        priors: for a network that takes priors, the path of each one's store by its keyword.
         adaptation: how to adapt the network to every clip first; None for no adaptation.
         prompt: a description of the clips, for networks that take text.
         captions: the path of a store whose captions replace `prompt` for the clips that have one.
@@ -44,7 +43,7 @@ class Restore:
         lr: Path,
         passes: Passes,
         device: str = "cpu",
-        prior: Path | Mapping[str, Path] | None = None,
+        priors: Mapping[str, Path] | None = None,
         adaptation: Adaptation | None = None,
         prompt: str | None = None,
         captions: Path | None = None,
@@ -61,8 +60,7 @@ class Restore:
         self._passes = passes
         self._device = device
         self._adaptation = adaptation
-        paths = dict.fromkeys(self._network.priors, prior) if isinstance(prior, Path) else prior
-        self._priors = {name: Store(path) for name, path in (paths or {}).items()}
+        self._priors = {name: Store(path) for name, path in (priors or {}).items()}
         if len(self._priors) < len(self._network.priors):
             raise VSRError(
                 f"{self._network.name} is guided by {' and '.join(self._network.priors)} of the LR "

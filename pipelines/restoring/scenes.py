@@ -11,7 +11,6 @@ from typing import Any
 import numpy as np
 
 from models import Network
-from pipelines.clips.cuts import Cuts as Cuts
 from pipelines.restoring.restore import Item, restore
 
 

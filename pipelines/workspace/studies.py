@@ -18,7 +18,8 @@ import yaml
 
 from pipelines import params
 from pipelines.params import prior_presets, yaml_files
-from pipelines.params.references import NO_PRIOR, SCRATCH
+from pipelines.params.methods import SCRATCH
+from pipelines.params.priors import NO_PRIOR
 from pipelines.support import checkout
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError

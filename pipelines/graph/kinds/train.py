@@ -11,7 +11,8 @@ from pipelines.graph.kinds import guidance, held_out, shared
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import Params, Schedule
-from pipelines.params.references import IN_STEP, SCRATCH
+from pipelines.params.methods import SCRATCH
+from pipelines.params.references import IN_STEP
 from pipelines.support import layout
 
 START = Input(

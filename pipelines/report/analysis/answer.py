@@ -22,7 +22,7 @@ from pipelines.report.analysis.statistics import (
 )
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
-from pipelines.support.console.notes import briefly as briefly
+from pipelines.support.console.notes import briefly
 
 QUESTION = (
     "Which video super-resolution method is best for footage with a given degradation, "

@@ -18,6 +18,7 @@ from pipelines.evaluation.results import Cell, Timing
 from pipelines.params import Diagnosed, Params, Step
 from pipelines.report.analysis import answer, facts, samples, tables, titles
 from pipelines.report.analysis.statistics import replicates
+from pipelines.support.console.notes import briefly
 
 
 @dataclass(frozen=True)
@@ -79,7 +80,7 @@ class Footage:
         names = ", ".join(clip.name for clip in self.clips)
         value = f"{ranking.metric.write(ranking.best.value)} {ranking.metric.unit}"
         significance = (
-            f"Its lead over {answer.briefly(ranking.level)} is not significant"
+            f"Its lead over {briefly(ranking.level)} is not significant"
             if ranking.level
             else "No other method is as good"
         )

@@ -47,6 +47,7 @@ from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
 from pipelines.report.viewers import preferences
 from pipelines.support import layout
+from pipelines.support.console.notes import briefly
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.training.monitoring import Points, curves
 
@@ -291,7 +292,7 @@ def _content(
         "verdict_count": verdicts.count(judged),
         "verdict_columns": verdicts.COLUMNS,
         "tolerance": verdicts.TOLERANCE,
-        "briefly": answer.briefly,
+        "briefly": briefly,
         "gained": answer.gained,
         "highlight": _highlight(params, rankings, cells),
         "unrun": answer.missing(params, cells),

@@ -10,7 +10,9 @@ from typing import Any
 from pydantic import PositiveInt
 
 from pipelines import params
-from pipelines.params.references import IN_STEP, NO_PRIOR, SCRATCH
+from pipelines.params.methods import SCRATCH
+from pipelines.params.priors import NO_PRIOR
+from pipelines.params.references import IN_STEP
 from pipelines.support.errors import VSRError
 from pipelines.tools.basicsr import (
     custom_code,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from pipelines import params, weights
 from pipelines.params import Baseline, Params
-from pipelines.params.references import NO_PRIOR
+from pipelines.params.priors import NO_PRIOR
 from pipelines.workspace import studies
 
 STUDY, SCALE = "benchmark", 4

@@ -25,12 +25,12 @@ import models
 from models import Network
 from models.backbones.online import State
 from pipelines import networks
+from pipelines.clips.cuts import Cuts
 from pipelines.clips.media import Footage
 from pipelines.clips.video import transparency
 from pipelines.restoring import prompts
 from pipelines.restoring.restore import checked
 from pipelines.restoring.runners import TooLarge
-from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import Speed
 from pipelines.runtime.workers import SizedTask

@@ -9,8 +9,8 @@ from pathlib import Path
 import numpy as np
 
 from pipelines.clips import media
+from pipelines.clips.cuts import Cuts
 from pipelines.clips.media import Footage, Writing
-from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.support.console.progress import Progress
 from pipelines.tools.footage.estimate import frame_pixels

@@ -10,6 +10,7 @@ from itertools import islice
 import numpy as np
 
 from models import Network
+from pipelines.clips.cuts import Cuts
 from pipelines.clips.video import transparency
 from pipelines.restoring import scenes
 from pipelines.restoring.passes import is_recurrent, uses_other_frames
@@ -66,7 +67,7 @@ class Restorer:
         self,
         clip: Clip,
         sizes: Sizes,
-        cuts: scenes.Cuts,
+        cuts: Cuts,
         note: Callable[[str], None],
         first: int = 0,
         alphas: Callable[[], Iterator[np.ndarray]] | None = None,

@@ -15,11 +15,11 @@ import numpy as np
 from PIL import Image
 
 from pipelines.clips import media, video
+from pipelines.clips.cuts import Cuts
 from pipelines.clips.media import Footage
 from pipelines.clips.video import display, image_metadata
 from pipelines.clips.video.images import to_uint8
 from pipelines.report.render.player import Preview, Track
-from pipelines.restoring.scenes import Cuts
 from pipelines.support.console.progress import Progress, format_clock
 from pipelines.support.disk.digests import sha256
 from pipelines.support.errors import VSRError

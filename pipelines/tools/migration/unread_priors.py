@@ -12,7 +12,7 @@ from pathlib import Path
 from pipelines.graph.run import folder_of
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params
-from pipelines.params.references import NO_PRIOR
+from pipelines.params.priors import NO_PRIOR
 from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.scheduler import traits
 from pipelines.support import layout

@@ -9,7 +9,7 @@ from pipelines.evaluation import metrics
 from pipelines.evaluation.metrics import Metric
 from pipelines.evaluation.results import Cell
 from pipelines.params import Suite
-from pipelines.report.analysis.answer import briefly
+from pipelines.support.console.notes import briefly
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,8 @@ from models import Network
 from pipelines import networks, params
 from pipelines.evaluation import metrics
 from pipelines.params import Params, Training
-from pipelines.params.references import NO_PRIOR, SCRATCH
+from pipelines.params.methods import SCRATCH
+from pipelines.params.priors import NO_PRIOR
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout, settings
 from pipelines.support.disk.digests import sha256

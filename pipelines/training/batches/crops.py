@@ -55,7 +55,7 @@ class PairCrops:
         seed: seed of all draws.
         priors: stores of priors of the LR frames, by their keywords (`pipelines.priors.kinds`).
             Crops start at multiples of their stride, which is the attribute `stride`.
-        flips: the flips that a crop gets at random; True for all three.
+        flips: the flips that a crop gets at random.
         reverse: whether to play a crop backwards with probability 1/2.
         intervals: take every n-th frame, with n drawn from these.
         hold_out, cuts: see `clip_set`, whose result is the attribute `clip_set`.
@@ -75,14 +75,14 @@ class PairCrops:
         clip_length: int,
         seed: int,
         priors: Mapping[str, Store] | None = None,
-        flips: bool | Collection[Flip] = True,
+        flips: Collection[Flip] = ALL_FLIPS,
         reverse: bool = False,
         intervals: Sequence[int] = (1,),
         hold_out: bool = False,
         cuts: Cuts | None = None,
         keep_misregistration: bool = False,
     ) -> None:
-        self._flips = _allowed(flips)
+        self._flips = flips
         self._keep_misregistration = keep_misregistration
         self._reverse = reverse
         self._hr = hr
@@ -214,7 +214,7 @@ class HRCrops:
         seed: int,
         side: Callable[[int], int],
         largest: tuple[int, str],
-        flips: bool | Collection[Flip] = True,
+        flips: Collection[Flip] = ALL_FLIPS,
         reverse: bool = False,
         intervals: Sequence[int] = (1,),
         hold_out: bool = False,
@@ -223,7 +223,7 @@ class HRCrops:
         self._hr = hr
         self._seed = seed
         self._side = side
-        self._flips = _allowed(flips)
+        self._flips = flips
         self._reverse = reverse
         self.clip_set = clip_set(hr, split, largest[0], clip_length, largest[1], hold_out, cuts)
         self._sampler = WindowSampler(self.clip_set.shots, clip_length, intervals)
@@ -244,12 +244,6 @@ class HRCrops:
         if self._reverse and rng.integers(0, 2):
             frames = frames[::-1]
         return window.clip, to_planes(orientation.turn(frames))
-
-
-def _allowed(flips: bool | Collection[Flip]) -> Collection[Flip]:
-    if isinstance(flips, bool):
-        return ALL_FLIPS if flips else ()
-    return flips
 
 
 def _reversed_prior(kind: Kind, planes: np.ndarray) -> np.ndarray:

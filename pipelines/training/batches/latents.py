@@ -66,17 +66,14 @@ class Sampler:
     Args:
         checkpoint: file of the network.
         lr: path of the store of LR clips.
-        prior: path of the store that has all their priors, or that of each by its keyword.
+        priors: the path of each prior's store, by its keyword.
         device: where the network runs.
     """
 
-    def __init__(
-        self, checkpoint: Path, lr: Path, prior: Path | Mapping[str, Path], device: str
-    ) -> None:
+    def __init__(self, checkpoint: Path, lr: Path, priors: Mapping[str, Path], device: str) -> None:
         self._network = networks.load(checkpoint).to(device)
         self._lr, self._device = Store(lr), device
-        paths = dict.fromkeys(self._network.priors, prior) if isinstance(prior, Path) else prior
-        self._priors = {name: Store(path) for name, path in paths.items()}
+        self._priors = {name: Store(path) for name, path in priors.items()}
 
     def __call__(self, name: str) -> Iterator[list[Frame] | ClipAttributes]:
         """Yield the latents of a clip's frames, then its attributes; see `store_builder.build`."""

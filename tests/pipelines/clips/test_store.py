@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 from pipelines.clips import store
 from pipelines.clips.storage import layout
 from pipelines.clips.storage import writer as writing
+from pipelines.clips.storage.writer import part_path
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.support.errors import VSRError
 
@@ -157,9 +158,7 @@ def test_clips_appear_when_finished(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["../../escape", "/etc/passwd", "..", "a/b", "a\\b", "\0"])
 def test_names_never_leave_their_folder(tmp_path: Path, name: str) -> None:
     _write(tmp_path / "parts", name, _pixels(0, 1, 4, 4))
-    assert (
-        store.part_path(tmp_path / "parts", name).resolve().parent == (tmp_path / "parts").resolve()
-    )
+    assert part_path(tmp_path / "parts", name).resolve().parent == (tmp_path / "parts").resolve()
     assert {path.name for path in tmp_path.iterdir()} == {"parts"}
 
 

@@ -387,7 +387,7 @@ def test_a_worker_with_masks(tmp_path: Path) -> None:
         lr,
         Passes(window=10, overlap=2),
     )
-    found = frames_of(Restore(*arguments, prior=store), "c")
+    found = frames_of(Restore(*arguments, priors={"masks": store}), "c")
     padded = np.zeros((1, 4, 64, 12, 14), np.float32)
     for t, planes in enumerate(masks):
         padded[0, t, : len(planes)] = planes
@@ -401,7 +401,7 @@ def test_a_worker_with_masks(tmp_path: Path) -> None:
         Restore(*arguments)
     other = make_store(tmp_path / "others", {"d": masks}, column="masks")
     with pytest.raises(VSRError, match="unknown clip of .*others 'c'"):
-        list(Restore(*arguments, prior=other)("c"))
+        list(Restore(*arguments, priors={"masks": other})("c"))
 
 
 ABOUT = Restored(

@@ -19,6 +19,7 @@ from pipelines.clips import synthetic
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.params import Parallax, Rendered
+from pipelines.params.augmentation import ALL_FLIPS
 from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS
 from pipelines.runtime.tracking import priors
@@ -225,7 +226,14 @@ def test_normals_in_the_world_s_axes_are_not_turned(
     def crops(axes: str, flips: bool) -> PairCrops:
         priors = {"normals": stores[axes]}
         return PairCrops(
-            lr, lr, split="train", crop=32, clip_length=3, seed=0, priors=priors, flips=flips
+            lr,
+            lr,
+            split="train",
+            crop=32,
+            clip_length=3,
+            seed=0,
+            priors=priors,
+            flips=ALL_FLIPS if flips else (),
         )
 
     with pytest.raises(

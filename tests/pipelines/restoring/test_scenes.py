@@ -12,10 +12,10 @@ from torch import Tensor
 
 from models import Network, create
 from models.backbones.online import OnlineNetwork, State
-from pipelines.clips.cuts import cuts
+from pipelines.clips.cuts import Cuts, cuts
 from pipelines.restoring.passes import uses_other_frames
 from pipelines.restoring.restore import restore
-from pipelines.restoring.scenes import Cuts, restore_scenes
+from pipelines.restoring.scenes import restore_scenes
 from tests.support.front_door import moving
 
 

@@ -119,7 +119,7 @@ def test_a_reversed_flow_points_the_other_way(numbered, tmp_path):
     scales = dict.fromkeys(frames[0], 1 / 256)
     priors = {"flow": moving.store(tmp_path / "flow", {"a": ("train", frames)}, scales)}
     options = {"split": "train", "crop": 4, "clip_length": 3, "seed": 0, "priors": priors}
-    crops = PairCrops(*numbered, **options, flips=False, reverse=True)
+    crops = PairCrops(*numbered, **options, flips=(), reverse=True)
     directions = set()
     for step in range(8):
         found = crops.compact(step, 0)

@@ -15,10 +15,10 @@ from benchmarks.quality import knockouts
 from models.common import registry
 from pipelines import api, params
 from pipelines.clips import synthetic
+from pipelines.clips.cuts import Cuts
 from pipelines.clips.media import open_source
 from pipelines.clips.video.process import find_binary
 from pipelines.params import Parallax, Rendered
-from pipelines.restoring.scenes import Cuts
 from pipelines.tools.footage import guidance
 from pipelines.tools.footage.on_cluster import ClusterRestorer
 from pipelines.tools.footage.restorer import Restorer

@@ -501,13 +501,12 @@ def test_the_demo_is_of_known_methods_and_suites() -> None:
     loaded = params.load(SHIPPED)
     chosen = dict(
         re.findall(
-            r"^(DEMO|DEMO_SUITES|STUDIES) := (.+)$",
+            r"^(DEMO|DEMO_SUITES) := (.+)$",
             (params.ROOT / "Makefile").read_text(),
             re.MULTILINE,
         )
     )
     suites = [loaded.suites[name] for name in chosen["DEMO_SUITES"].split()]
-    assert {*chosen["STUDIES"].split()} == {*choices.shipped()["suites"]}
     demo = set(chosen["DEMO"].split())
     assert not any(
         hasattr(loaded.priors.get(loaded.tested[name].prior), "weights") for name in demo

@@ -279,14 +279,14 @@ def test_pairs_results_and_a_command_in_one_table(tmp_path):
     assert rf"theirs$^\dagger$ & -- & {np.mean(expected):.2f} " in table  # shown, but not ranked
     assert "Everything is up to date" in project.run("vsr", "repro")
 
-    guide = tmp_path / checksums.GUIDES / "theirs" / "mine" / "given.json"
-    before = guide.read_text()
+    checksum = tmp_path / "data" / "tools" / "theirs" / "mine" / "given.json"
+    before = checksum.read_text()
     shutil.copy(
         tmp_path / "theirs" / "a_out" / "000.png", tmp_path / "theirs" / "a_out" / "001.png"
     )
     assert (
         "Methods to test: theirs." in project.run("vsr", "repro", "--dry")
-        and guide.read_text() != before
+        and checksum.read_text() != before
     )
 
     given = Store(tmp_path / "data" / "lr" / "mine" / "given")

@@ -17,6 +17,7 @@ from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
+from pipelines.tools.migration import repeated_footage
 from pipelines.workspace import costs
 
 _OUTDATED = digests.md5(b"a learning rate that rose towards final_rate")
@@ -32,10 +33,10 @@ def outdate_corrected(
     `release` has written them, see `releases.of_lock`.
     """
     has_flat_frames = cache(partial(_has_flat_frames, root, loaded))
-    for name, entry in entries.items():
+    converted = {name: entry for name, entry in entries.items() if entry != recorded.get(name, {})}
+    repeated_footage.convert(converted, root, loaded)
+    for name, entry in converted.items():
         old = recorded.get(name, {})
-        if entry == old:
-            continue
         stage = StageName(name)
         if any(dependency.get("md5") == _OUTDATED for dependency in old.get("deps", ())):
             outdate(entry)  # an earlier migration found that, and the stage has not run since
@@ -64,6 +65,8 @@ def trains_differently(root: Path, loaded: Params, stage: str, release: str | No
     from pipelines.tools.migration import wrong_trainings  # it imports torch, which takes seconds
 
     if wrong_trainings.was_wrong(root, loaded, StageName(stage).key, recipe):
+        return True
+    if repeated_footage.was_trained_on(root, loaded, StageName(stage).key):
         return True
     if release == "0.10":  # it had fixed the faults below
         return False

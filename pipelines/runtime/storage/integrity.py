@@ -13,7 +13,6 @@ import shutil
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
 from uuid import uuid4
@@ -34,13 +33,6 @@ log = logging.getLogger(__name__)
 
 _REPAIRS = "repairs"
 """The file in a session's folder with the messages of workers, whose output is not shown."""
-
-
-_READ_OUTPUTS = (
-    *(layout.HR, layout.TRUTH, layout.LR, layout.PRIORS, layout.TRAINED, layout.RESTORED),
-    layout.RESULTS,
-)
-"""The folders of the outputs that DVC can restore in place of running their stage."""
 
 
 @contextmanager
@@ -99,30 +91,26 @@ def check_inputs(root: Path, inputs: Iterable[str]) -> None:
 
 
 def discard_edited_links(root: Path) -> None:
-    """Remove the files from DVC's cache that were edited through an output's hard link.
+    """Remove the files from DVC's cache that were edited through an output's link.
 
-    Outputs are read-only, but that does not stop root or an editor's forced write. DVC would notice
-    the edit, and then "restore" the output from the cache's file, which has the same edit. Call this
-    before DVC runs stages.
+    Outputs are read-only, but that does not stop root or an editor's forced write. DVC would
+    "restore" the output from the cache's file, which has the same edit, even after the output was
+    deleted. Only files that have changed since they were hashed are read. Call this before DVC runs
+    stages.
     """
+    from dvc_data.hashfile.hash_info import HashInfo
+
     if not (root / lockfile.LOCK).is_file():
         return
-    stored = Cache(repository(root), pull=False)
-    if not stored.prefers_hard_links:
+    repo = repository(root)
+    if not {"hardlink", "symlink"}.intersection(repo.cache.local.cache_types):
         return
-    suspects = set()  # the inodes of links that are not known to be the cache's file for their MD5
-    for file in chain.from_iterable(files_below(root / folder) for folder in _READ_OUTPUTS):
-        with suppress(FileNotFoundError):  # a running stage has replaced it
-            status = file.stat()
-            if status.st_nlink == 1:
-                continue
-            md5 = _remembered_md5(root, file)
-            if not (md5 and stored.path(md5).is_file() and stored.path(md5).samefile(file)):
-                suspects.add(status.st_ino)
-    for md5 in stored.all() if suspects else ():
-        with suppress(FileNotFoundError):
-            if stored.path(md5).stat().st_ino in suspects:
-                stored.check(md5)
+    stored = Cache(repo, pull=False)
+    md5s = {str(stored.path(md5)): md5 for md5 in stored.all()}
+    for path, _, remembered in list(repo.state.get_many(md5s, repo.fs, {})):
+        md5 = md5s[path]
+        if (remembered is None or remembered.value != md5) and stored.check(md5):
+            repo.state.save(path, repo.fs, HashInfo("md5", md5))
 
 
 def repair(root: Path, path: Path, session: str | None = None) -> bool:

@@ -57,6 +57,21 @@ def test_a_damaged_file_is_restored_or_named_until_it_is_made_again(cache_type, 
     assert changed_outputs(root)
 
 
+@pytest.mark.parametrize("cache_type", ["hardlink", "symlink"])
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_an_edit_of_a_linked_output_does_not_stay_in_the_cache(cache_type, is_deleted, tmp_path):
+    root = pushed(tmp_path, cache_type)
+    file = root / "clips/a"
+    file.chmod(0o644)
+    file.write_bytes(b"edited")
+    file.chmod(0o444)
+    if is_deleted:
+        shutil.rmtree(root / "clips")
+    integrity.discard_edited_links(root)
+    cached = [each.read_bytes() for each in root.glob(".dvc/cache/files/md5/*/*")]
+    assert b"edited" not in cached and b"other" in cached
+
+
 def test_a_link_whose_target_was_deleted_is_restored(tmp_path):
     root = pushed(tmp_path, "symlink")
     os.unlink((root / "clips/a").resolve())

@@ -125,7 +125,7 @@ stages:
         - corpora.${key}
       deps:
         - ${item.source}
-        - data/code/stages/given.json
+        - data/code/stages/${item.code}.json
       outs:
         - data/lr/${key}/given
 
@@ -154,6 +154,7 @@ stages:
         - ${item.entry} # its entry of `masks`, if any
       deps:
         - data/${item.frames}
+        - data/code/priors/${item.prior}.json # its folder of weights, if any
         - data/code/stages/masks.json
       outs:
         - data/priors/${item.prior}/${item.frames}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pipelines import params
 from pipelines.clips import places, readers
 from pipelines.graph.kinds.split import SPLIT
+from pipelines.runtime.dvc.footage_watch import FootageWatch
 from pipelines.runtime.reuse import held_out, last_split
 from stages import excerpts
 from stages.common import ROOT, Job, main
@@ -28,7 +29,9 @@ def run(job: Job) -> None:
     if corpus.excerpts:
         # Excerpts can be chosen only where the footage is. Elsewhere, `ingest` reports an edit.
         if not (is_elsewhere and held_out.videos(ROOT, name)):
+            footage = FootageWatch(ROOT, job.loaded, name)
             excerpts.choose(name, corpus, choices)
+            footage.verify()
         return
     if earlier and is_elsewhere:
         held_out.write(ROOT, name, earlier)

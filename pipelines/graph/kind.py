@@ -196,12 +196,14 @@ class UsersCode:
         metrics: the user's metrics that it runs, by name. Each is renewed on its own.
         modules: our modules that call the user's code, if the module's fingerprint omits them.
         settings: the text of further values that count, and that DVC does not track for the stage.
+        files: the paths of further files whose bytes count.
     """
 
     pieces: Sequence[object] = ()
     metrics: Mapping[str, OwnMetric] = field(default_factory=dict)
     modules: tuple[str, ...] = ()
     settings: str | None = None
+    files: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,8 +5,7 @@ its code was seen to read (`reads`), so two clones with different files never sh
 
 The record also keeps the state in which each file was first seen. A run that finished before then
 has not read the file, and must stay valid although the fingerprint has grown. So a key leaves out
-the files that are in their first state (`significant`). A package counts only once its version
-differs from the first.
+the files that are in their first state (`significant`). The state of a package is its version.
 
 The record is the file `own-code.lock`, which is committed with dvc.lock. Lines are only ever added,
 so the records of two branches or machines are merged by keeping the lines of both.
@@ -188,22 +187,18 @@ def changed(root: Path, users: Iterable[str]) -> dict[str, str]:
     return differences
 
 
-def upgraded(root: Path, users: Iterable[str]) -> dict[str, str]:
-    """The version of each package that these users import, if it is not the one first seen."""
-    differences = changed(root, users)
-    return {name: now for name, now in differences.items() if name.startswith(PACKAGE)}
-
-
 def reads(root: Path, users: Iterable[str]) -> dict[str, str]:
-    """The present state of each file and folder that these users were seen to read, by its name.
+    """The present state of each file, folder and package that these users were seen to use.
 
-    One on a disk or in a library that this machine lacks counts as it was first seen.
+    What this machine lacks, such as a disk or a library, counts as it was first seen.
     """
-    states = {}
-    for name, first in first_states(root, users).items():
-        if not name.startswith(PACKAGE):
-            states[name] = state(name, root) or min(first)
-    return states
+    states = first_states(root, users)
+    return {name: state(name, root) or min(first) for name, first in states.items()}
+
+
+def path_of(name: str, root: Path) -> Path | None:
+    """The path of a name in the record; None for a package, and for a file that cannot be here."""
+    return None if name.startswith(PACKAGE) else file_names.locate(name, root)
 
 
 def name_in(entry: str) -> str | None:

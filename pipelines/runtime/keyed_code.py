@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 from pipelines.own_code import file_names, observed
 from pipelines.runtime.dependencies import fingerprints, imports, our_code, snapshots
 from pipelines.runtime.dependencies.snapshots import Entries, Taken
-from pipelines.runtime.dvc import lineage
+from pipelines.runtime.dvc import lineage, releases
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.shortcuts import dvc_record
 from pipelines.runtime.storage import integrity
@@ -78,6 +78,19 @@ def refresh_reads(root: Path, paths: Iterable[Path] | None = None) -> None:
         if today and today != written and _same_but_for_reads(today, written):
             _cache(root, today)
             atomic.write(root / path, fingerprints.encode(today), durable=False)
+
+
+def refresh_users_files(root: Path) -> None:
+    """Write all fingerprints if a user's file in one of them has changed, such as a prior's weights.
+
+    Raises:
+        VSRError: the workspace has to be migrated first, or see `fingerprints.write`.
+    """
+    releases.check_migrated(root)
+    paths = [file.relative_to(root) for file in (root / fingerprints.FOLDER).rglob("*.json")]
+    with_users_files = [path for path in paths if snapshots.of_user(_written(path, root))]
+    if with_users_files and fingerprints.edited(with_users_files, root):
+        fingerprints.write(root)
 
 
 def enter(name: str, root: Path, params_at_start: Mapping[str, File], started: float) -> Stage:
@@ -242,7 +255,7 @@ def _with_reads(taken: Taken, wanted: Entries, root: Path) -> Taken:
     files = dict(taken.files)
     for entry in wanted.keys() - taken.entries.keys():
         name = observed.name_in(entry)
-        if name and (path := file_names.locate(name, root)):
+        if name and (path := observed.path_of(name, root)):
             now = observed.copy(path)
             files[str(path)] = now if now.state == wanted[entry] else File(wanted[entry])
     return replace(taken, files=files)

@@ -5,12 +5,15 @@ Nothing else should run on the machine meanwhile.
 
 from __future__ import annotations
 
+from functools import partial
+
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.evaluation import results
 from pipelines.evaluation.results import MEASURED, Timing
 from pipelines.graph.kinds.measure import MEASURE
 from pipelines.graph.kinds.shared import HR_CLIPS
+from pipelines.restoring.external import checksums
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.machine.cpu import usable_cores
@@ -71,9 +74,9 @@ def _time_command(job: Job, external: params.External, split: str, stage: Stage)
     first_clip = store.split(split)[0]
     clip = of_corpus(store, first_clip, SCALE, first_clip.attributes.fps, FRAMES["cpu"])
     log = shared.log(name, corpus, MEASURED)
-    restored, seconds = shared.tool(name, external).restore(
-        clip.frames, clip.fps, clip.size, stage.work / "tool", log
-    )
+    tool = shared.tool(name, external)
+    run_once = partial(tool.restore, clip.frames, clip.fps, clip.size, stage.work / "tool", log)
+    restored, seconds = checksums.run_unedited(name, external, job.root, run_once)
     return Timing(
         seconds_per_frame=seconds / restored.count,
         seconds_p95=None,

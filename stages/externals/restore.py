@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
@@ -22,7 +23,7 @@ from pipelines.graph.kinds.shared import HR_CLIPS, LR_CLIPS
 from pipelines.restoring.external import checksums, conformance, lossy_codecs
 from pipelines.restoring.external.folder import Results
 from pipelines.runtime import workers
-from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.reuse import earlier
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError, unknown
@@ -66,7 +67,7 @@ def run(job: Job) -> None:
             guesses = folder.notes
             output_of: Made = folder.made
         else:
-            output_of = _by_command(name, external, lr, (corpus, degradation), stage.work / "tool")
+            output_of = _by_command(name, external, lr, (corpus, degradation), stage)
         reused = earlier.find_clips(stage, [clip.name for clip in clips])
         new = [clip for clip in clips if clip.name not in reused]
         made = {clip.name: clip for clip in _take(name, external, new, output_of, hr, work, label)}
@@ -91,10 +92,22 @@ def run(job: Job) -> None:
         inputs=stage.inputs,
         run_key=shared.run_key(name, external),
     )
+    if external.results:
+        _verify_results(job, stage, work)
     verify(stage)
     names = [] if reason else [clip.name for clip in clips]
     assemble(work, names, job.output, about.model_dump(mode="json"), reused=reused)
     end(stage)
+
+
+def _verify_results(job: Job, stage: Stage, work: Path) -> None:
+    """Hash a tool's results again. If they have changed, discard the clips in `work`, and raise."""
+    checksums.record(job.loaded, job.keys[0], ROOT)
+    try:
+        verify(stage)
+    except VSRError:
+        shutil.rmtree(work, ignore_errors=True)
+        raise
 
 
 def _not_applicable(external: params.External, corpus: str, degradation: str) -> str | None:
@@ -124,20 +137,24 @@ def _check_offsets(name: str, external: params.External, loaded: params.Params, 
 
 
 def _by_command(
-    name: str, external: params.External, lr: Store, pair: tuple[str, str], scratch: Path
+    name: str, external: params.External, lr: Store, pair: tuple[str, str], stage: Stage
 ) -> Made:
     """Return a function that restores an LR clip by running the method's command.
 
-    `pair` is (corpus, degradation), and chooses the folder of the logs. `scratch` is a folder for
-    the command's temporary files.
+    `pair` is (corpus, degradation), and chooses the folder of the logs.
     """
+    scratch = stage.work / "tool"
     tool = shared.tool(name, external)
 
     def made(clip: Clip) -> tuple[Footage, str]:
         log = shared.log(name, *pair, clip.name)
-        restored, _ = tool.restore(
-            lr.frames(clip.name), clip.attributes.fps, _size(clip), scratch, log
-        )
+
+        def run_once() -> tuple[Footage, float]:
+            frames = lr.frames(clip.name)
+            return tool.restore(frames, clip.attributes.fps, _size(clip), scratch, log)
+
+        restored, _ = checksums.run_unedited(name, external, ROOT, run_once)
+        verify(stage)  # another command may have hashed an edited tool since the stage began
         return restored, f"what {name} made of {clip.name}"
 
     return made

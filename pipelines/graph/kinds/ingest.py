@@ -25,9 +25,18 @@ _BUFFERS = 22.25
 """Bytes per pixel of the flow, depth, normals, albedo and object ids."""
 
 
-def _users_code(loaded: Params) -> dict[str, UsersCode]:
-    """The user's functions that list and read a corpus, by the corpus's name."""
+def lists_for_buckets(loaded: Params) -> dict[str, UsersCode]:
+    """The file `listed_in` of each corpus in a bucket, whose footage has no checksum to hold it."""
     found = {}
+    for name, corpus in loaded.corpora.items():
+        if "://" in corpus.source and (listing := getattr(corpus, "listed_in", None)):
+            found[name] = UsersCode(files=(listing,))
+    return found
+
+
+def _users_code(loaded: Params) -> dict[str, UsersCode]:
+    """The user's files and functions that list and read a corpus, by the corpus's name."""
+    found = lists_for_buckets(loaded)
     for name, corpus in loaded.corpora.items():
         if isinstance(corpus, OwnCorpus):
             found[name] = UsersCode(

@@ -75,7 +75,7 @@ MASKS = StageKind(
     entries=partial(_entries, "masks"),
     params=(_MODEL, _listed("masks")),
     selectors=("split",),
-    inputs=(FRAMES,),
+    inputs=(FRAMES, code("priors/${item.prior}", comment="its folder of weights, if any")),
     outputs=(Output(layout.PRIORS + "/${item.prior}/${item.frames}"),),
     unit=Unit.CLIP,
     needs=_model,
@@ -91,6 +91,7 @@ FLOWS = replace(
     arguments="--flows ${key}",
     entries=partial(_entries, "flows"),
     params=(_MODEL, _listed("flows")),
+    inputs=(FRAMES,),
 )
 
 PRIOR = replace(

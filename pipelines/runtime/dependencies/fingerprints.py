@@ -22,6 +22,7 @@ from pipelines.graph import run, settings
 from pipelines.graph.registry import all_kinds, kind_of_module
 from pipelines.graph.run import is_fingerprint as is_fingerprint
 from pipelines.own_code import observed
+from pipelines.params.base import is_path
 from pipelines.runtime.dependencies import code_deps, imports, named_files, of_own_code, used_files
 from pipelines.support import checkout
 from pipelines.support.disk import atomic, digests
@@ -35,9 +36,10 @@ NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "p
 RECIPES, PROFILES = FOLDER / "recipes", FOLDER / "profiles"
 """Folders with the fingerprints of the degradation steps that each recipe or profile uses."""
 PRIORS, STARTS = FOLDER / "priors", FOLDER / "starts"
-"""Folders with the fingerprints of the user's code in each entry of `priors` and `starts`."""
+"""Folders with the fingerprints of the user's code or weights in `priors` and `starts`."""
 
 _ANALYSES = Path(".vsr/syntax.json")
+_DIGESTS = Path(".vsr/digests.json")
 _LOCK = Path(".vsr/fingerprints.lock")
 _METHODS = params.FILES["methods"].as_posix()
 _checked: dict[object, tuple[dict[Path, bytes], dict[str, str]]] = {}
@@ -120,9 +122,25 @@ def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, 
             )
         return _with_networks_reads(fingerprint, path, root)
     if path.parent == PRIORS:
-        return of_own_code.inside(_entry(loaded.priors, name), root)
+        prior = _entry(loaded.priors, name)
+        if isinstance(prior, params.Sam) and is_path(prior.weights):
+            return _fingerprint_weights(prior.weights, path, root)
+        return of_own_code.inside(prior, root)
     fingerprint = _fingerprint_start(_entry(loaded.starts, name), root, loaded)
     return _with_networks_reads(fingerprint, path, root)
+
+
+def _fingerprint_weights(weights: str, path: Path, root: Path) -> dict[str, str]:
+    """Compute the fingerprint at `path` of a prior whose `weights` are a folder of transformers.
+
+    A folder that this machine lacks counts as it was, like footage.
+    """
+    folder = root / Path(weights).expanduser()
+    if not folder.is_dir():
+        return dict(json.loads((root / path).read_bytes())) if (root / path).is_file() else {}
+    files = sorted([*folder.glob("[!.]*.json"), *folder.glob("[!.]*.safetensors")])
+    with digests.remembered(checkout.original(root) / _DIGESTS) as sha256:
+        return {f"{weights}/{file.name}": sha256(file) for file in files if file.is_file()}
 
 
 def _with_networks_reads(fingerprint: dict[str, str], path: Path, root: Path) -> dict[str, str]:
@@ -162,6 +180,8 @@ def _fingerprint_stage_with_users_code(
     fingerprint |= of_own_code.inside(users.pieces, root)
     for metric_name, metric in users.metrics.items():
         fingerprint |= of_own_code.of_named_metric(run.OWN_METRIC + metric_name, metric, root)
+    for file in users.files:
+        fingerprint[file] = observed.state_of(checkout.original(root) / Path(file).expanduser())
     if users.settings is not None:
         fingerprint["params.yaml"] = users.settings
     return fingerprint

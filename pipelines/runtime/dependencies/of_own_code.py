@@ -85,7 +85,7 @@ def of_class(reference: str, root: Path) -> dict[str, str]:
 def seen(
     key: str, sources: Iterable[Path], root: Path, covered: Collection[str] = ()
 ) -> dict[str, str]:
-    """The entries for the files that code was seen to read, and for packages that were upgraded.
+    """The entries for the files that code was seen to read, and the packages that it imported.
 
     Args:
         key: the code's name in the record of `own_code/observed.py`.
@@ -94,11 +94,11 @@ def seen(
     """
     modules = [file_names.name_of_source(source, root) for source in sources]
     used_files.current().users.update([key, *modules])
-    entries = observed.upgraded(root, [key, *modules])
+    entries = {}
     for name, state in observed.reads(root, [key, *modules]).items():
         if name not in modules and name not in covered:
             entries[observed.READS + name] = state
-            if path := file_names.locate(name, root):
+            if path := observed.path_of(name, root):
                 used_files.current().observed.add(path)
     return entries
 

@@ -78,6 +78,12 @@ def file_hashes(folder: Path, memory: Path, label: str) -> dict[str, str]:
         return _hash_files(str(folder), _list_files(folder, progress), database, progress)
 
 
+def file_stamps(folder: Path) -> dict[str, str]:
+    """The stamp of each file below a folder, by its relative path. Raises like `folder_hash`."""
+    with _naming_unreadable_files():
+        return {path: stamp for path, stamp, _ in _list_files(folder, lambda text: None)}
+
+
 @contextmanager
 def _naming_unreadable_files() -> Iterator[None]:
     try:

@@ -103,6 +103,29 @@ def check_caption_table(root: Path, loaded: Params, name: str) -> None:
         )
 
 
+def check_watched(root: Path, loaded: Params, name: str) -> None:
+    """Refuse footage that DVC provides if DVC would miss an edit of its list or its clips.
+
+    Raises:
+        VSRError: `listed_in` lies outside the `source`, or a stage's output has a linked folder.
+    """
+    corpus = loaded.corpora[name]
+    if name not in local_footage(loaded) or name in local(root, loaded):
+        return
+    folder = Path(os.path.normpath(root / corpus.source))
+    listing = getattr(corpus, "listed_in", None)
+    if listing and not Path(os.path.normpath(root / listing)).is_relative_to(folder):
+        raise VSRError(
+            f"params.yaml: an edit of {listing}, the list of {name}, would go unnoticed, because "
+            f"the footage comes from DVC: put the list into {corpus.source}."
+        )
+    if link := _linked_folder_in(folder):
+        raise VSRError(
+            f"{link} is a link to a folder, whose changes DVC does not see: have the stage that "
+            f"makes {corpus.source} link or copy the files themselves."
+        )
+
+
 def file_checksums(root: Path, folder: Path) -> dict[str, str]:
     """The MD5 of each file of a folder of footage, by its relative path. Raises like `record`."""
     folder = folder.resolve()
@@ -125,19 +148,29 @@ def write(root: Path, corpus: str, data: bytes) -> None:
 def _comes_from_dvc(root: Path, folder: Path) -> bool:
     """Whether a folder is inside, or contains, an output of `dvc add` or of a stage.
 
-    Such a folder stays a direct dependency, so that DVC makes it before any stage reads it.
+    Such a folder stays a direct dependency, so that DVC makes it before any stage reads it. But DVC
+    does not look into linked folders, so an added folder with such a link gets a checksum too.
     """
     if not folder.is_relative_to(root):
         return False
     places = [path for path in (folder, *folder.parents) if path.is_relative_to(root)]
     # `dvc add` leaves a `.dvc` file beside what it adds.
     if any(os.path.isfile(f"{path}.dvc") for path in places) or any(folder.glob("?*.dvc")):
-        return True
+        return _linked_folder_in(folder) is None
     for place in places:
         for out in _outputs(place):
             if f"{folder}/".startswith(out) or out.startswith(f"{folder}/"):
                 return True
     return False
+
+
+def _linked_folder_in(folder: Path) -> Path | None:
+    """The first link to a folder below `folder`; None if there is none."""
+    for parent, names, _ in os.walk(folder):
+        for name in sorted(names):
+            if Path(parent, name).is_symlink():
+                return Path(parent, name)
+    return None
 
 
 def _outputs(folder: Path) -> Iterator[str]:

@@ -24,6 +24,8 @@ from pipelines.support.errors import VSRError
 
 _FORCE = re.compile(r"--force(-downstream)?|--no-run-cache|-[ipPRsqv]*f[ipPRsqv]*")
 """The options of `dvc repro` that ask for work to be done again."""
+_SKIP_STAGES = {"-s", "-sf", "-fs", "--single-item", "--downstream"}
+"""The options of `dvc repro` that leave out the stages before a target."""
 _CHANGE_OUTPUTS = {"repro", "exp", "experiments", "commit", "checkout", "pull"}
 """The commands of DVC that delete or record the outputs of stages."""
 
@@ -53,8 +55,10 @@ def prepare(root: Path, words: Sequence[str]) -> None:
             from pipelines.runtime import keyed_code
 
             keyed_code.refresh_reads(root)
+            if not given & _SKIP_STAGES:
+                keyed_code.refresh_users_files(root)
         ingests = any(kind_of(word.rpartition(":")[2]).unit is Unit.FOOTAGE for word in words)
-        skips = ingests and given & {"-s", "-sf", "-fs", "--single-item", "--downstream"}
+        skips = ingests and given & _SKIP_STAGES
         if skips or given & {"status", "commit", "--dry"}:
             sources.record(root, loaded, loaded.corpora)
         if given & {"metrics", "plots"}:  # they show the files of the last report

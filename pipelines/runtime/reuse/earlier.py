@@ -16,10 +16,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from pipelines import params
 from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.graph.key import Key
 from pipelines.graph.run import Run, folder_of
+from pipelines.graph.stage_name import StageName
+from pipelines.runtime.dvc.footage_watch import FootageWatch
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.reuse import clip_sources
@@ -128,6 +131,9 @@ class Ingested:
     def __init__(self, stage: Stage, identify: Callable[[], clip_sources.Listing]) -> None:
         self._stage = stage
         self._identify = identify
+        loaded = params.load(stage.root / "params.yaml")
+        self._footage = FootageWatch(stage.root, loaded, StageName(stage.name).key)
+        self._footage.discard_other_work(stage.work)
         self._listing = identify()
         self._work, self._key = _open(stage)
 
@@ -170,7 +176,12 @@ class Ingested:
         return reused
 
     def confirm(self) -> None:
-        """Note the sources of the stored clips for later runs. Call it once they are stored."""
+        """Note the sources of the stored clips for later runs. Call it once they are stored.
+
+        Raises:
+            VSRError: the footage has changed meanwhile.
+        """
+        self._footage.verify()
         before, after = self._listing, self._identify()
         unedited = {}
         for store, clips in before.items():

@@ -94,6 +94,7 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
 
     from pipelines import params
     from pipelines.priors import assignment, computed
+    from pipelines.tools.footage import users_code
 
     if not network.priors:
         if name is not None:
@@ -112,7 +113,7 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
     config = params.load()
     usable_priors = config.priors_of(network.priors)
     trained = _trained_priors(weights)
-    names = name.split(",") if name else [prior["name"] for prior in trained]
+    names = prior_names(weights, name)
     kinds = " and ".join(network.priors)
     for prior in trained:
         if prior["kind"] == params.GIVEN:
@@ -142,6 +143,8 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
     in_order = config.in_order_of_kinds(names)
     for prior, each in zip(reversed(trained), reversed(in_order), strict=False):
         _check_prior(prior, each, models[each])
+        if weights and isinstance(models[each], params.OwnPrior):
+            users_code.check_prior_unedited(weights, each)
     steps = []
     for each, model in models.items():
         keywords = [keyword for keyword in assigned if assigned[keyword] == each]
@@ -323,6 +326,11 @@ def _record(weights: Path | None) -> Record | None:
     ):
         return None
     return saved_network.read(weights.parent)
+
+
+def prior_names(weights: Path | None, chosen: str | None) -> list[str]:
+    """The names of the priors that --prior has `chosen`, or else those of a checkpoint's training."""
+    return chosen.split(",") if chosen else [prior["name"] for prior in _trained_priors(weights)]
 
 
 def _trained_priors(weights: Path | None) -> list[PriorRecord]:

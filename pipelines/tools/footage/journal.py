@@ -151,7 +151,8 @@ class Journal:
             for name, target in targets.items()
             if target.exists
             and target.path.stat().st_mtime
-            >= max(file.stat().st_mtime for file in clips[name].stored)
+            # A file that was moved here keeps its time of modification, but not that of its change.
+            >= max(max(file.stat().st_mtime, file.stat().st_ctime) for file in clips[name].stored)
         )
         return up_to_date if len(up_to_date) < len(clips) else frozenset()
 

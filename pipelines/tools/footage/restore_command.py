@@ -20,6 +20,7 @@ from pipelines.clips.media.destination import lost_metadata
 from pipelines.support.console.progress import Progress
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
+from pipelines.tools.footage import guidance, users_code
 from pipelines.tools.footage.estimate import announce, forecast
 from pipelines.tools.footage.folders import each_clip
 from pipelines.tools.footage.inputs import open_lr
@@ -124,7 +125,7 @@ def _say_differences(clip: Footage, target: media.Target) -> None:
 
 
 def _identity(model: Model, options: FileOptions) -> dict[str, object]:
-    """The resume key: the weights, device and options that the restored frames depend on.
+    """The resume key: the weights, code, device and options that the restored frames depend on.
 
     An interrupted run is resumed only if its key is the same.
     """
@@ -139,6 +140,9 @@ def _identity(model: Model, options: FileOptions) -> dict[str, object]:
         "channels_last": model.speed.channels_last,
         "denoise": model.denoise,
     }
+    priors = guidance.prior_names(model.checkpoint, options.prior)
+    if code := users_code.digests_of(model.network.name, priors):
+        key["code"] = code
     return dict(sorted(key.items()))
 
 

@@ -106,7 +106,7 @@ def user_edited(
     old, new = (json.loads(file.read_bytes()) for file in (cache.path(md5), root / path))
     # Up to 0.9, a file that the code reads had an entry only while it differed from its first state.
     changed = _changed_reads(path, new, root)
-    if changed.keys() - old.keys():
+    if changed.keys() - {observed.name_in(entry) or entry for entry in old}:
         return True
     ours = tuple(f"{package}/" for package in PACKAGES)
     # Up to 0.8, a class also depended on the modules that only its package's `__init__.py` imports.
@@ -141,6 +141,9 @@ def _added_since(name: str, entry: Entry) -> list[Path]:
         return [fingerprints.RECIPES / f"{stage.keys[-1]}.json"]
     if stage.kind == "start":
         return [fingerprints.STARTS / f"{stage.key}.json"]
+    if stage.kind == "masks":
+        priors = [keys[1] for _, keys, _ in lockfile.values(entry) if keys[0] == "priors"]
+        return [fingerprints.PRIORS / f"{prior}.json" for prior in priors]
     methods = [
         value
         for _, keys, value in lockfile.values(entry)

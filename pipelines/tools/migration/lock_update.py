@@ -30,7 +30,9 @@ from pipelines.tools.migration import (
     lock2,
     lock3,
     stage_names,
+    tool_checksums,
     unread_priors,
+    wrong_results,
 )
 from pipelines.tools.migration.plan import Plan
 
@@ -70,6 +72,9 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     names = stage_names.former_names(recorded, loaded)
     former = {name: recorded[names[name]] for name in names}
     corrections.outdate_corrected(root, loaded, former, entries, releases.of_lock(before))
+    converted = {name: entry for name, entry in entries.items() if entry != former.get(name)}
+    tool_checksums.convert(converted, root, loaded)
+    wrong_results.outdate(converted, root, loaded, releases.of_lock(before))
     entries.pop(CODE.name, None)  # it names the earlier release, and runs again below
     unread_priors.convert(entries, root, loaded)
     lockfile.write(root, entries)

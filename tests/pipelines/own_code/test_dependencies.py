@@ -276,7 +276,26 @@ def test_an_imported_package_counts_by_its_version(workspace, monkeypatch):
     monkeypatch.setattr(observed, "version", lambda package: None)  # a head node may lack it
     assert workspace.fingerprints() == before
     monkeypatch.setattr(observed, "version", lambda package: "99")
-    assert b'"package yaml": "99"' in workspace.fingerprints()["first"]
+    assert workspace.keys()["first"]["package yaml"] == "99"
+
+
+def test_clones_that_begin_with_different_versions_share_no_result(workspace, monkeypatch):
+    source = "import yaml, numpy, torch\ndef step(frame, number=1): return frame"
+    workspace.define(source)
+    before = workspace.keys()
+    workspace.run()
+    assert workspace.keys() == before
+    ours = json.loads(workspace.fingerprints()["first"])
+    assert [entry for entry in ours if "package " in entry] == ["reads package yaml"]
+
+    other = Workspace(workspace.root.with_name("other"))
+    other.define(source)
+    monkeypatch.chdir(other.root)
+    monkeypatch.setattr(observed, "version", lambda package: "99")
+    other.run()
+    assert json.loads(other.fingerprints()["first"]) != ours
+    theirs = observed.significant(observed.all_first_states(other.root), ours)
+    assert theirs != other.keys()["first"]
 
 
 def test_a_network_is_observed_in_its_forward_pass(workspace, monkeypatch):

@@ -205,7 +205,9 @@ def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage
     with pytest.raises(VSRError, match="run `vsr migrate`"):
         releases.check_migrated(root)
     assert "No finished training is outdated" in migrate(root)
-    assert changed(root) <= {"check"} and contents(root / "results") == before
+    # That release timed networks with the native kernels.
+    assert changed(root) - {"check"} == {"measure@mine-tiny"}
+    assert contents(root / "results") == before
     with closing(StageGraph(root)) as graph:
         assert remaining(stages) <= graph.needs.keys()
     assert [cell.degradation for cell in results.load(root / "results")] == ["bd_x4", "bi_x4"]
@@ -252,6 +254,17 @@ def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
     assert plan_after_renaming(root, "net", "final") == [
         "Will be reused: final (the training of net)."
     ]
+
+
+@pytest.mark.slow
+def test_a_network_whose_state_leaked_between_clips_is_tested_again(tmp_path):
+    root = unpack("be99a7e", tmp_path)
+    forward = "def forward(self, clip):\n"
+    edit(root / "networks/tiny.py", forward, f"{forward}        self.last = clip\n")
+    shutil.rmtree(root / ".dvc/cache")  # without it, the edit counts as the code that ran
+    assert "No finished training is outdated" in migrate(root)
+    (cell,) = freshness.load_results(root)
+    assert cell.outdated == "the code of restore changed"
 
 
 @pytest.mark.slow

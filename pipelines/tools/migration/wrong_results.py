@@ -1,0 +1,161 @@
+"""Outdates the clips, masks, tests and timings that an earlier release got wrong.
+
+Each fault is recognised by the result itself where possible, so only outputs on the disk are judged.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import numpy as np
+
+from pipelines import params, weights
+from pipelines.clips.store import MANIFEST, Store
+from pipelines.evaluation import results
+from pipelines.graph.kinds.ingest import HR
+from pipelines.graph.run import STAGE_CODE, hashes
+from pipelines.graph.stage_name import StageName
+from pipelines.params import Params
+from pipelines.params.base import is_path
+from pipelines.runtime.dependencies import fingerprints, of_own_code, used_files
+from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.support.disk import digests
+from pipelines.support.errors import VSRError
+
+_WRONG = digests.md5(b"a result that an earlier release got wrong")
+"""A fingerprint's hash that no workspace has. It changes the run's key too, so nothing reuses it."""
+
+_SETS_UP = re.compile(r"__init__|__post_init__|_?(init|reset|load|make|build|set)(_.*)?|train|eval")
+"""The methods that prepare an object, and are not called for each clip."""
+
+
+def outdate(entries: Entries, root: Path, loaded: Params, release: str | None) -> None:
+    """Mark those of the converted `entries` of dvc.lock whose results are wrong, in place.
+
+    `release` has written them; None stands for those before 0.9.
+    """
+    for name, entry in entries.items():
+        with suppress(VSRError):  # the footage or the output cannot be read here
+            if _is_wrong(StageName(name), entry, root, loaded, release):
+                for path, dependency in lockfile.by_path(entry, "deps").items():
+                    if path.startswith(STAGE_CODE):
+                        dependency["md5"] = _WRONG
+
+
+def _is_wrong(
+    stage: StageName, entry: Entry, root: Path, loaded: Params, release: str | None
+) -> bool:
+    output = root / next(iter(hashes(entry, "outs")), "")
+    if stage.kind in ("ingest", "given") and stage.key in loaded.corpora:
+        folder = root / HR.at(stage.key) if stage.kind == "ingest" else output
+        return _was_misread(folder, loaded.corpora[stage.key], stage.kind, root)
+    if stage.kind == "masks":
+        return _has_other_weights(output, entry, root)
+    if stage.kind == "measure" and stage.keys[0] in loaded.networks_tested:
+        return _was_mistimed(output, has_priors=bool(loaded.priors_for(stage.keys[0])))
+    if release is None and stage.kind in ("restore", "score"):
+        return _keeps_state(_sources_run_by(stage, root, loaded))
+    return False
+
+
+def _was_misread(folder: Path, corpus: params.Corpus, kind: str, root: Path) -> bool:
+    """Whether a stored clip has another frame rate or other colours than its files give today.
+
+    Up to 0.9, the count of frames in a name such as `Kimono_1920x1080_100.yuv` was taken for the
+    rate. Up to 0.5, EXR frames kept primaries other than those of Rec. 709.
+    """
+    from pipelines.clips import readers  # these import OpenCV
+    from pipelines.clips.corpora.source_clips import Frames, Video
+
+    if not isinstance(corpus, params.Footage | params.Pairs | params.Unpaired):
+        return False
+    if not (folder / MANIFEST).is_file() or "://" in corpus.source:
+        return False
+    suffixes = {file.suffix.lower() for file in digests.files_below(root / corpus.source)}
+    if suffixes.isdisjoint([".yuv", ".exr"]):
+        return False
+    store = Store(folder)
+    if kind == "given":
+        clips = [lr for lr, _ in readers.list_given_with_truth(corpus, root)]
+    else:
+        clips = readers.list_clips(corpus, root)
+    for clip in clips:
+        files = clip.location
+        is_raw = isinstance(files, Video) and files.name.lower().endswith(".yuv")
+        is_exr = isinstance(files, Frames) and files.names[0].lower().endswith(".exr")
+        if clip.name not in store.clips or not (is_raw or is_exr):
+            continue
+        with readers.open_clip(clip) as opened:
+            if is_raw and not np.isclose(opened.fps, store.clip(clip.name).attributes.fps):
+                return True
+            first = next(iter(opened.frames))["rgb"]
+        if is_exr and not np.array_equal(first, store.frame(clip.name, 0)):
+            return True
+    return False
+
+
+def _has_other_weights(folder: Path, entry: Entry, root: Path) -> bool:
+    """Whether SAM's folder of weights has changed since these masks were made.
+
+    Up to 0.10, that outdated nothing. But each clip records the checksum of its weights.
+    """
+    for _, keys, prior in lockfile.values(entry):
+        if keys[0] != "priors" or not is_path(prior.get("weights", "")):
+            continue
+        path = root / Path(prior["weights"]).expanduser()
+        if (folder / MANIFEST).is_file() and (path / "model.safetensors").is_file():
+            used = {clip.attributes.parameters["sha256"] for clip in Store(folder).clips.values()}
+            return bool(used - {weights.digest(path)})
+    return False
+
+
+def _was_mistimed(folder: Path, has_priors: bool) -> bool:
+    """Whether a timing may be that of native kernels (up to 0.7), or lacks its priors (up to 0.5)."""
+    _, timing = results.read_measured(folder)
+    if timing is None or timing.engine is not None:
+        return False
+    lacks_priors = has_priors and timing.prior_seconds is None and not timing.without_priors
+    return timing.may_be_native or lacks_priors
+
+
+def _sources_run_by(stage: StageName, root: Path, loaded: Params) -> Iterator[Path]:
+    """Yield the user's Python files of the network of a `restore`, or of the metrics of a `score`."""
+    method, corpus, _ = stage.keys
+    if stage.kind == "score" and corpus in loaded.tests.corpora:
+        for metric in loaded.tests.corpora[corpus].metrics:
+            if metric in loaded.metrics:
+                yield from of_own_code.sources_of(loaded.metrics[metric].code, root)
+    if stage.kind == "restore" and method in loaded.networks_tested:
+        network = loaded.networks_tested[method].method
+        with used_files.collecting() as used, suppress(FileNotFoundError):
+            fingerprints.of(fingerprints.NETWORKS / f"{network}.json", root)
+        yield from used.sources
+
+
+def _keeps_state(sources: Iterable[Path]) -> bool:
+    """Whether a method in these files changes `self` after the object was set up.
+
+    Up to 0.8, such a state leaked from one clip into the next. No code is run, so a value that
+    every call overwrites counts too.
+    """
+    for source in sources:
+        with suppress(SyntaxError, ValueError):  # its stage reports that
+            for node in ast.walk(ast.parse(source.read_bytes())):
+                is_called = isinstance(node, ast.FunctionDef) and not _SETS_UP.fullmatch(node.name)
+                if is_called and any(map(_changes_self, ast.walk(node))):
+                    return True
+    return False
+
+
+def _changes_self(node: ast.AST) -> bool:
+    """Whether a node is the target of `self.x = …` or `self.x[i] += …`, or is `self.x.append`."""
+    if not isinstance(node, ast.Attribute | ast.Subscript):
+        return False
+    text = ast.unparse(node)
+    changes = isinstance(node.ctx, ast.Store) or text.endswith((".append", ".extend", ".update"))
+    return changes and text.startswith("self.")

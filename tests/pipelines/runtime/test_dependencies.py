@@ -69,9 +69,10 @@ def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage
         "adopt": of_profile,
         "report": {fingerprints.RECIPES},
         "prior": {fingerprints.PRIORS / "${item.prior}.json"},
+        "masks": {fingerprints.PRIORS / "${item.prior}.json"},
         "start": {fingerprints.STARTS / "${key}.json"},
     }
-    name = "${item.code}" if module in ("ingest", "score", "measure") else module
+    name = "${item.code}" if module in ("ingest", "given", "score", "measure") else module
     name = "${item.module}" if module == "restore" else name
     assert {*paths} - of_networks == {
         fingerprints.STAGES / f"{name}.json",

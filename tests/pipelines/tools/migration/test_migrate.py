@@ -131,7 +131,8 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path,
 
     said = migrate(root)
     assert "No finished training is outdated" in said and ".vsr/before-migration/1" in said
-    assert changed(root) == {"flows@motion_tiny"}
+    mistimed = {"measure@bicubic-tiny", "measure@mine-tiny"}
+    assert changed(root) == {"flows@motion_tiny", *mistimed}
     with closing(StageGraph(root)) as graph:
         assert remaining(stages) | {"start@my_flow", "upload"} <= graph.needs.keys()
     for file in (PARAMS, Path("dvc.yaml"), Path("dvc.lock")):

@@ -1,6 +1,6 @@
 """The clip store: frames, masks, flows and G-buffers in memory-mapped Arrow files.
 
-This module reads stores. `storage/layout.py` describes their format, and `storage/writer.py` writes
+This module reads stores. `storage/store_format.py` describes their format, and `storage/writer.py` writes
 them.
 """
 
@@ -18,9 +18,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from pipelines.clips.storage.layout import (
+from pipelines.clips.storage.store_format import (
     ABOUT,
-    MANIFEST,
     READ_OPTIONS,
     VERSION,
     Clip,
@@ -33,6 +32,7 @@ from pipelines.clips.storage.layout import (
 from pipelines.clips.storage.writer import SHARD_BYTES, ClipWriter, assemble, finished
 from pipelines.support.disk import checks, files
 from pipelines.support.errors import VSRError, check_version, unknown
+from pipelines.support.layout import MANIFEST
 
 __all__ = [
     "MANIFEST",

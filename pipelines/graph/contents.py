@@ -16,9 +16,9 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from pipelines.clips.captions import stored
-from pipelines.clips.storage.layout import MANIFEST
 from pipelines.graph.run import Run
 from pipelines.support.disk import digests
+from pipelines.support.layout import MANIFEST
 from pipelines.training.saved_network import RECORD
 
 

@@ -18,6 +18,8 @@ PRIORS = "data/priors"
 TRAINED = "data/trained"
 """All networks, whichever stage makes them, so that an experiment can start from any."""
 RESTORED = "data/restored"
+MANIFEST = "manifest.parquet"
+"""The file that lists the clips of a store."""
 
 SPLITS = "splits"
 RESULTS = "results"

@@ -18,3 +18,21 @@ from pipelines.weights.files import (
 )
 from pipelines.weights.priors import provenance
 from pipelines.weights.registry import REGISTRY, Weights, find, published
+
+# With this list, a stage's fingerprint has only the modules behind the names that it uses.
+__all__ = [
+    "REGISTRY",
+    "Missing",
+    "Weights",
+    "checkpoint",
+    "describe",
+    "digest",
+    "find",
+    "how_to_get",
+    "is_path",
+    "local",
+    "provenance",
+    "published",
+    "record",
+    "resolve",
+]

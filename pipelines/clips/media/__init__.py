@@ -19,3 +19,18 @@ from pipelines.clips.media.source import (
     open_images,
     open_source,
 )
+
+# With this list, a stage's fingerprint has only the modules behind the names that it uses.
+__all__ = [
+    "Footage",
+    "Reading",
+    "Target",
+    "Writing",
+    "check_destination",
+    "check_exists",
+    "holds_images",
+    "open_images",
+    "open_source",
+    "side_multiples",
+    "write_like",
+]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pyarrow as pa
 
-from pipelines.clips.storage.layout import Clip
+from pipelines.clips.storage.store_format import Clip
 
 MAGIC_BYTES = 8
 """The length of what precedes the stream in an Arrow file."""

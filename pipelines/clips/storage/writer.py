@@ -16,8 +16,8 @@ from types import TracebackType
 import numpy as np
 import pyarrow as pa
 
-from pipelines.clips.storage.layout import (
-    MANIFEST,
+from pipelines.clips.storage.spans import MAGIC_BYTES, Span, whole_shard
+from pipelines.clips.storage.store_format import (
     READ_OPTIONS,
     Clip,
     ClipAttributes,
@@ -28,9 +28,9 @@ from pipelines.clips.storage.layout import (
     is_whole,
     write_manifest,
 )
-from pipelines.clips.storage.spans import MAGIC_BYTES, Span, whole_shard
 from pipelines.support.disk.atomic import atomic_folder, file_name, write
 from pipelines.support.errors import VSRError
+from pipelines.support.layout import MANIFEST
 
 SHARD_BYTES = 256 * 2**20
 """Maximum size of a shard (one Arrow file) that holds more than one clip."""

@@ -39,3 +39,39 @@ from pipelines.clips.video.stream import Matrix, Stream, raw_header
 from pipelines.clips.video.stream import write as write_stream
 from pipelines.clips.video.track_plan import Plan, notes_of, plan
 from pipelines.clips.video.vmaf import VMAF_SMALLEST, Vmaf
+
+# With this list, a stage's fingerprint has only the modules behind the names that it uses.
+__all__ = [
+    "CODECS",
+    "READABLE",
+    "VMAF_SMALLEST",
+    "WRITABLE",
+    "Coding",
+    "Encoder",
+    "Matrix",
+    "PixelFormat",
+    "Plan",
+    "Raw",
+    "Stream",
+    "VideoInfo",
+    "Vmaf",
+    "check_encoder",
+    "check_pixels",
+    "check_vmaf",
+    "coding",
+    "colour_notes",
+    "decode",
+    "encode",
+    "is_raw",
+    "lumas",
+    "notes_of",
+    "plan",
+    "probe",
+    "rational",
+    "raw_format_of",
+    "raw_header",
+    "recompressed",
+    "remake",
+    "with_colours",
+    "write_stream",
+]

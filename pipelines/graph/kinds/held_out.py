@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from pipelines.clips.storage.layout import MANIFEST
 from pipelines.graph.kind import Input, Read
 from pipelines.graph.kinds import guidance
 from pipelines.graph.study import Study
@@ -14,7 +13,7 @@ from pipelines.support import layout
 _MOST = 5
 
 _OF_ONE = Input(
-    layout.HR + "/${item.other}/" + MANIFEST,
+    layout.HR + "/${item.other}/" + layout.MANIFEST,
     Read.REPEATS,
     slot="held_out",
     most=_MOST,

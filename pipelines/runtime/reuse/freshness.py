@@ -14,6 +14,7 @@ from pipelines.evaluation.results import Cell
 from pipelines.runtime.dvc import cells_file, releases
 from pipelines.runtime.reuse import workspace
 from pipelines.runtime.reuse.today import Today
+from pipelines.support import layout
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +29,7 @@ def load_results(root: Path) -> list[Cell]:
     Raises:
         VSRError: a result, params.yaml or dvc.lock is damaged.
     """
-    cells = results.load(root / "results")
+    cells = results.load(root / layout.RESULTS)
     if not cells or not cells_file.is_used(root) or not (root / ".dvc").is_dir():
         return cells
     if releases.has_old_graph(root):
@@ -47,7 +48,7 @@ def load_results(root: Path) -> list[Cell]:
 
     marked = []
     for cell in cells:
-        folder = f"results/{cell.method}/{cell.corpus}"
+        folder = f"{layout.RESULTS}/{cell.method}/{cell.corpus}"
         if of_scores := why(f"{folder}/{cell.degradation}"):
             cell = cell.model_copy(update={"outdated": of_scores})
         elif (cell.cost or cell.timing) and (of_cost := why(f"{folder}/{results.MEASURED}")):

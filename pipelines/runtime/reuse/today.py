@@ -28,6 +28,7 @@ from pipelines.graph.run import Run, folder_of
 from pipelines.graph.stage_name import StageName
 from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.index import Index
+from pipelines.support import layout
 from pipelines.support.console.notes import briefly
 
 _NEW = "new"
@@ -136,7 +137,7 @@ class Today:
                 outputs[path] = self._contents.plan(name)
             else:
                 outputs[path] = self._contents.plan_clips(name, clips)
-                if folder_of(path) == "data/hr":
+                if folder_of(path) == layout.HR:
                     listing = self._listing(stage) or {}
                     self._contents.plan_captions(name, listing.get(CAPTIONS, {}))
         return outputs
@@ -164,7 +165,7 @@ class Today:
             for name, clip in read.items():
                 clips[name] = StoredClip(clip.split, f"{_NEW} {clip.digest or key.digest}")
         else:
-            source = key.inputs.get("data/lr", key.inputs.get("data/hr", ""))
+            source = key.inputs.get(layout.LR, key.inputs.get(layout.HR, ""))
             if key.unit is not Unit.CLIP or isinstance(source, str):
                 return None
             found = self.index.with_clips(key, source)
@@ -216,7 +217,7 @@ class Today:
         edited weights and frames. Figures and aliases would take those for the score's.
         """
         for path in run.inputs:
-            is_shown = folder_of(path) in (WEIGHTS, "data/restored")
+            is_shown = folder_of(path) in (WEIGHTS, layout.RESTORED)
             maker = self.files.maker(path) if is_shown else None
             if maker and (reason := self.reason(maker)):
                 return reason

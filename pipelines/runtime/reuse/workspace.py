@@ -220,13 +220,13 @@ class Workspace:
         hold_out = getattr(self._loaded.corpora[corpus], "hold_out", None)
         if choices:
             return choices[0].hold_out != hold_out
-        last_run = self.locked.get(kind_writing("splits").stage(corpus))
+        last_run = self.locked.get(kind_writing(layout.SPLITS).stage(corpus))
         recorded = last_run.params["params.yaml"][f"corpora.{corpus}"] if last_run else {}
         return bool(recorded.get("hold_out") != hold_out)
 
     def _has_other_excerpts(self, corpus: str) -> bool:
         """Whether the settings, code or footage of a corpus differ from those of its last `split`."""
-        stage = kind_writing("splits").stage(corpus)
+        stage = kind_writing(layout.SPLITS).stage(corpus)
         last_run, today = self.locked.get(stage), self.definition(stage)
         if last_run is None or today is None or last_run.params != today.params:
             return True

@@ -12,13 +12,14 @@ from typing import NamedTuple
 from pipelines.clips.captions import stored
 from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.ingest import lengths
-from pipelines.clips.storage.layout import MANIFEST, write_manifest
+from pipelines.clips.storage.store_format import write_manifest
 from pipelines.clips.store import Store
 from pipelines.params import Params
 from pipelines.runtime import experiments, ledger
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.support import layout
 from pipelines.support.disk.atomic import atomic_folder
+from pipelines.support.layout import MANIFEST
 
 CLIPS = 2
 """The clips of each split, and of each kind of motion that protocols tell apart; a longer one is added."""

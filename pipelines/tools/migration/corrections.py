@@ -14,6 +14,7 @@ from pipelines.params.references import IN_STEP
 from pipelines.params.rising_rates import rate_rose
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.support import layout
 from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
@@ -90,8 +91,8 @@ def _samples_differ(root: Path, loaded: Params, experiment: Experiment, recipe: 
     from pipelines.clips.levels import to_frame  # these import torch, which takes seconds
     from pipelines.training.batches import samplers
 
-    hr = root / "data" / "hr" / experiment.corpus
-    lr = root / "data" / "lr" / experiment.corpus / experiment.degradation
+    hr = root / layout.HR / experiment.corpus
+    lr = root / layout.LR / experiment.corpus / experiment.degradation
     is_stored = experiment.degradation != IN_STEP
     flips = is_stored and bool(recipe.allowed_flips) and not recipe.keep_misregistration
     if not flips and not recipe.selects:
@@ -114,7 +115,7 @@ def _samples_differ(root: Path, loaded: Params, experiment: Experiment, recipe: 
 
 def _has_flat_frames(root: Path, loaded: Params, corpus: str) -> bool:
     """Whether a tested clip of a corpus has a frame without detail; false if they are not here."""
-    folder = root / "data" / "hr" / corpus
+    folder = root / layout.HR / corpus
     if corpus not in loaded.tests.corpora or not (folder / MANIFEST).is_file():
         return False
     store = Store(folder)

@@ -21,7 +21,7 @@ from pipelines.report.analysis import footage_ranking
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
 from pipelines.runtime.scheduler.repro import repro
-from pipelines.support import checkout, settings
+from pipelines.support import checkout, layout, settings
 from pipelines.support.disk import atomic, ownership
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
@@ -77,7 +77,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
         environment,
         [SCORE.stage(method, suite.corpora[0], suite.degradations[0]) for method in suite.methods],
     )
-    cells = results.current(results.load(root / "results"))
+    cells = results.current(results.load(root / layout.RESULTS))
     reported = (
         each.found.level for each in footage_ranking.answers(loaded, cells) if each.suite == NAME
     )
@@ -163,7 +163,7 @@ def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
 
 
 def _weights_file(root: Path, method: str) -> Path:
-    return root / "data" / "trained" / method / WEIGHTS
+    return root / layout.TRAINED / method / WEIGHTS
 
 
 def _preview(root: Path, sample: Sample, ranking: Ranking, scale: int, device: str) -> Preview:

@@ -71,7 +71,7 @@ def test_a_folder_of_videos_and_frames(vsr: Vsr, tmp_path: Path) -> None:
     put(tmp_path / "in/c", moving(2, 24, 20))
     done = vsr("restore", tmp_path / "in", tmp_path / "out", "--method", "bicubic", "--scale", 2)
     assert done.code == 0
-    assert tree(tmp_path / "out") == {"a.mp4", "b.mkv", "c", "c/000.png", "c/001.png"}
+    assert tree(tmp_path / "out") == {".restored", "a.mp4", "b.mkv", "c", "c/000.png", "c/001.png"}
     a, b = video.probe(tmp_path / "out/a.mp4"), video.probe(tmp_path / "out/b.mkv")
     assert (a.width, a.height, a.frames, a.fps, a.has_audio) == (96, 64, 5, NTSC, True)
     assert (b.width, b.height, b.frames, b.fps, b.has_audio) == (64, 64, 6, 25, False)
@@ -485,7 +485,7 @@ def test_photographs_of_several_sizes_are_degraded_restored_and_scored(
     done = vsr("degrade", tmp_path / "hr", tmp_path / "lr", "--recipe", "bi_x4")
     assert done.code == 0 and "differ in size" in done.err
     assert vsr("restore", tmp_path / "lr", tmp_path / "sr", "--method", "bicubic").code == 0
-    assert tree(tmp_path / "sr") == {f"{name}.png" for name in photos}
+    assert tree(tmp_path / "sr") == {".restored", *(f"{name}.png" for name in photos)}
     for name, photo in photos.items():
         small = np.asarray(Image.open(tmp_path / "lr" / f"{name}.png"))
         assert np.array_equal(small, resized(photo, 1 / 4))

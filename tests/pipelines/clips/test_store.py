@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines.clips import store
-from pipelines.clips.storage import layout
+from pipelines.clips.storage import store_format
 from pipelines.clips.storage import writer as writing
 from pipelines.clips.storage.writer import part_path
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
@@ -303,7 +303,7 @@ def test_a_large_manifest_is_decoded_on_demand(tmp_path: Path) -> None:
         store.Clip(f"clip{index}", 7, of, f"{index:064x}", "clips-00000.arrow", 7 * index)
         for index, of in enumerate(attributes)
     ]
-    layout.write_manifest(clips, {}, tmp_path / store.MANIFEST)
+    store_format.write_manifest(clips, {}, tmp_path / store.MANIFEST)
     opened = Store(tmp_path)
     assert (
         opened.clip("clip511") == clips[511]

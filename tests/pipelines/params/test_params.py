@@ -526,20 +526,18 @@ def test_every_map_of_params_drives_the_graph() -> None:
     """
     text = (params.ROOT / "dvc.yaml").read_text()
     loaded = yaml.safe_load(SHIPPED.read_text())
-    maps = (
-        "corpora",
-        "degradations",
-        "masks",
-        "flows",
-        "starts",
-        "joins",
-        "experiments",
-        "baselines",
-    )
-    for name in maps:
-        groups = {"corpora": "ingest", "degradations": "degrade", "experiments": "train"}
-        group = groups.get(name, name)
-        assert f"${{{name}}}" in text or f"${{graph.{group}}}" in text
+    kinds = {
+        "corpora": "ingest",
+        "degradations": "degrade",
+        "masks": "masks",
+        "flows": "flows",
+        "starts": "start",
+        "joins": "join",
+        "experiments": "train",
+        "baselines": "adopt",
+    }
+    for name, kind in kinds.items():
+        assert f"${{graph.{kind}}}" in text
         for entry in loaded[name]:
             assert not re.search(
                 rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")

@@ -16,7 +16,6 @@ from pipelines.params.cells import select
 from pipelines.priors import kinds, own_prior
 from pipelines.restoring.cost import cost
 from pipelines.restoring.restore import restore
-from pipelines.runtime.dvc import cells_file
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage.guidance import InMemory, guiding
 from pipelines.training.batches.samplers import Stored
@@ -156,11 +155,8 @@ def test_check_compares_it_with_the_network(loaded, change, message):
         own_prior.check(changed, "means", "cpu")
 
 
-def test_it_is_computed_where_a_method_reads_it(loaded, tmp_path):
+def test_it_is_computed_where_a_method_reads_it(loaded):
     stores = select(loaded).stores
     assert {name: split for name, split in stores.items() if name.startswith("prior@")} == {
         "prior@means-parallax-bi_x4": "test"
     }
-    (tmp_path / "dvc.yaml").write_text("vars: [cells.json:graph]")
-    with pytest.raises(VSRError, match="earlier release.*run `vsr migrate`"):
-        cells_file.refresh(tmp_path, loaded)

@@ -418,8 +418,8 @@ def test_silhouettes(a: float, b: float, share: float, points: list[tuple[float,
         clear = [
             all(
                 meets(shape, s0 + d, t0 + e) == meets(shape, s0, t0)
-                for d in (-1e-6, 1e-6)
-                for e in (-1e-6, 1e-6)
+                for d in (-1e-6, 0, 1e-6)  # all diagonal steps from a sharp tip lead outside
+                for e in (-1e-6, 0, 1e-6)
             )
             for s0, t0 in points
         ]

@@ -394,23 +394,22 @@ def test_only_what_a_correction_changes_is_outdated(tmp_path):
         corrections.outdate_corrected(root, params.load(root / PARAMS), recorded, entries, "0.9")
         return {name: each for name, each in entries.items() if corrections._OUTDATED in str(each)}
 
-    def replace_store(path, frame):
-        clips = {
-            name: (clip.attributes.split, [{"rgb": frame.copy()}] * clip.frames)
-            for name, clip in Store(root / path).clips.items()
-        }
+    def replace_store(path, frame_of):
+        clips = {}
+        for name, clip in Store(root / path).clips.items():
+            own = frame_of(moving.picture(0, seed=len(clips)))  # or they would repeat each other
+            clips[name] = clip.attributes.split, [{"rgb": own.copy()}] * clip.frames
         moving.store(tmp_path / "new", clips)
         shutil.rmtree(root / path)
         (tmp_path / "new").rename(root / path)
 
     assert not outdated()
-    picture = moving.picture(0, seed=0)
-    replace_store("data/hr/own", picture)
-    replace_store("data/lr/own/bi_x4", cv2.resize(picture, None, fx=0.25, fy=0.25))
-    replace_store("data/lr/own/bd_x4", picture[::4, ::4])
+    replace_store("data/hr/own", lambda picture: picture)
+    replace_store("data/lr/own/bi_x4", lambda picture: cv2.resize(picture, None, fx=0.25, fy=0.25))
+    replace_store("data/lr/own/bd_x4", lambda picture: picture[::4, ::4])
     marked = outdated()
     assert set(marked) == {"train@blurred"}
-    replace_store("data/hr/own", picture * 0)
+    replace_store("data/hr/own", lambda picture: picture * 0)
     scores = {name for name in recorded if name.startswith("score")}
     assert set(outdated()) == scores
     assert set(outdated(recorded | marked)) == scores | {"train@blurred"}  # it stays outdated

@@ -48,7 +48,9 @@ class UsedParameters(TorchDispatchMode):
         self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
     ) -> Any:
         kwargs = kwargs or {}
-        self._note([*args, *kwargs.values()])
+        # Detaching reads nothing: a later use of its result is seen, as it has the same storage.
+        if operation is not torch.ops.aten.detach.default:
+            self._note([*args, *kwargs.values()])
         return operation(*args, **kwargs)
 
     def _note(self, values: Iterable[object]) -> None:

@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 
 from pipelines import params
+from pipelines.graph import registry
 from pipelines.graph.key import Key
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of
@@ -22,7 +23,6 @@ from pipelines.runtime.reuse.today import Today
 from pipelines.runtime.storage import unrecorded, user_files
 from pipelines.support.console.exits import translate_errors
 from pipelines.support.disk import files
-from pipelines.workspace import costs
 
 
 @dataclass(frozen=True)
@@ -120,7 +120,7 @@ class _Trainings:
 
     @cached_property
     def _stages(self) -> list[str]:
-        schedules = costs.schedules(params.load(self._root / "params.yaml"))
+        schedules = registry.schedules(params.load(self._root / "params.yaml"))
         return [stage for stage in schedules if self._today.run(stage)]
 
     def going_on_from(self, label: usable_checkpoints.Label) -> list[str]:

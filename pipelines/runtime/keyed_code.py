@@ -19,13 +19,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines.graph.run import is_fingerprint
 from pipelines.own_code import file_names, observed
 from pipelines.runtime.dependencies import fingerprints, imports, our_code, snapshots
 from pipelines.runtime.dependencies.snapshots import Entries, Taken
 from pipelines.runtime.dvc import lineage, releases
 from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.repository import repository
 from pipelines.runtime.shortcuts import dvc_record
-from pipelines.runtime.storage import integrity
 from pipelines.runtime.storage.cache import Cache
 from pipelines.support import layout, settings
 from pipelines.support.console.notes import briefly
@@ -107,7 +108,7 @@ def enter(name: str, root: Path, params_at_start: Mapping[str, File], started: f
     recorded = frozenset((use.user, use.name) for use in observed.read(root))
     fingerprints.recall(root)
     stage = lineage.as_dvc_sees_it(name, root)
-    paths = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
+    paths = [Path(path) for path in stage.hashes if is_fingerprint(Path(path))]
     refresh_reads(root, paths)
     own = {path: _written(path, root) for path in paths}
     stage = lineage.with_hashes(stage, _hashes(own))
@@ -214,7 +215,7 @@ def _hashes(by_path: Mapping[Path, Entries]) -> dict[str, str]:
 def _cache(root: Path, entries: Entries) -> None:
     """Put a fingerprint into DVC's cache, from where keys read it."""
     content = fingerprints.encode(entries)
-    Cache(integrity.repository(root), pull=False).add_bytes(content, digests.md5(content))
+    Cache(repository(root), pull=False).add_bytes(content, digests.md5(content))
 
 
 def _same_but_for_reads(one: Entries, other: Entries) -> bool:

@@ -30,12 +30,13 @@ from functools import partial
 from pathlib import Path
 
 from pipelines import params
+from pipelines.graph.study import checksum_file
 from pipelines.own_code import observed
 from pipelines.params.inheritance import DEFAULTS
 from pipelines.runtime import branches, job
 from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.dependencies.imports import PACKAGES
-from pipelines.runtime.dvc import lockfile, sources
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.storage import sent_files
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
@@ -185,7 +186,7 @@ def submission(
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
     diff, diff_without_lock, files, untracked = _edits(root)
     edited = hashlib.sha256(diff_without_lock).hexdigest()[:8] if diff_without_lock else ""
-    checksums = sorted(root.glob(sources.checksum_file("*").as_posix()))
+    checksums = sorted(root.glob(checksum_file("*").as_posix()))
     return Submission(
         root,
         commit,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pipelines import params
 from pipelines.graph import registry
-from pipelines.graph.registry import schedules as schedules
+from pipelines.graph.registry import schedules
 from pipelines.graph.study import Study
 from pipelines.params import Params
 

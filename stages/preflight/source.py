@@ -5,6 +5,7 @@ from __future__ import annotations
 from pipelines import params
 from pipelines.clips.datasets.locations import how_to_get
 from pipelines.graph.kinds.preflight import SOURCE
+from pipelines.graph.study import checksum_file
 from pipelines.runtime.dvc import sources
 from pipelines.runtime.storage import remote
 from pipelines.support import settings
@@ -21,7 +22,7 @@ def run(job: Job) -> None:
     loaded = job.loaded
     source = params.entry("corpus", loaded.corpora, name).source
     # `vsr repro` has already written the checksum, before it started any stage.
-    if settings.REFRESHED.get() == str(ROOT) and (ROOT / sources.checksum_file(name)).is_file():
+    if settings.REFRESHED.get() == str(ROOT) and (ROOT / checksum_file(name)).is_file():
         return
     sources.record(ROOT, loaded, [name])
     if (ROOT / source).is_dir():

@@ -10,7 +10,7 @@ from rich.text import Text
 from pipelines.report.analysis import claims
 from pipelines.report.analysis.claims import Finding
 from pipelines.report.analysis.terminal_table import terminal_table
-from pipelines.report.render import latex, markdown_text
+from pipelines.report.render import latex, latex_text, markdown_text
 from pipelines.report.render.markdown_text import escape
 from pipelines.support.spreadsheets import to_csv
 
@@ -69,18 +69,20 @@ def as_latex(found: Sequence[Finding]) -> str:
     The column of published effects is left out if no claim has one.
     """
     notes = footnotes(found)
-    grid = [[latex.escape(column.capitalize()) for column in claims.COLUMNS]]
+    grid = [[latex_text.escape(column.capitalize()) for column in claims.COLUMNS]]
     for finding in found:
         verdict = f"{finding.verdict}{_DAGGER * finding.survives}$^{{{notes[finding.conditions]}}}$"
-        grid.append([*map(latex.escape, finding.cells()[:-1]), verdict])
+        grid.append([*map(latex_text.escape, finding.cells()[:-1]), verdict])
     alignment = list("llrrrl")
     if all(finding.published is None for finding in found):
         for cells in alignment, *grid:
             del cells[claims.COLUMNS.index("published")]
     header, *rows = (latex.row(*cells) for cells in grid)
-    footer = "".join(f" $^{{{number}}}$~{latex.escape(text)}" for text, number in notes.items())
-    holm = f" {_DAGGER}~{latex.escape(claims.HOLM)}" if legend(found) else ""
-    caption = latex.escape(claims.METHOD) + holm + footer
+    footer = "".join(
+        f" $^{{{number}}}$~{latex_text.escape(text)}" for text, number in notes.items()
+    )
+    holm = f" {_DAGGER}~{latex_text.escape(claims.HOLM)}" if legend(found) else ""
+    caption = latex_text.escape(claims.METHOD) + holm + footer
     return latex.floating("claims", caption, "".join(alignment), [header, r"\midrule", *rows])
 
 

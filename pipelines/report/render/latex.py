@@ -6,7 +6,7 @@ from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, LOSSY, MISALIG
 from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
 from pipelines.report.analysis.titles import with_key
 from pipelines.report.render import latex_text
-from pipelines.report.render.latex_text import escape as escape
+from pipelines.report.render.latex_text import escape
 
 _MARKS = {
     PARTIAL: r"$^\dagger$",

@@ -20,7 +20,6 @@ import filelock
 from pipelines import params
 from pipelines.graph import run, settings
 from pipelines.graph.registry import all_kinds, kind_of_module
-from pipelines.graph.run import is_fingerprint as is_fingerprint
 from pipelines.own_code import observed
 from pipelines.params.base import is_path
 from pipelines.runtime.dependencies import code_deps, imports, named_files, of_own_code, used_files

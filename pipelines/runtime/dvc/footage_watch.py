@@ -9,6 +9,7 @@ import json
 import shutil
 from pathlib import Path
 
+from pipelines.graph.study import checksum_file
 from pipelines.params import Params
 from pipelines.runtime.dvc import sources
 from pipelines.runtime.dvc.folder_hash import file_stamps
@@ -36,7 +37,7 @@ class FootageWatch:
         self._source = loaded.corpora[corpus].source
         self._folder = (root / self._source).resolve()
         self._stamps: dict[str, str] = {}
-        file = root / sources.checksum_file(corpus)
+        file = root / checksum_file(corpus)
         is_hashed = corpus in sources.local(root, loaded) and file.is_file()
         # A folder that holds the workspace changes with every stage.
         if (

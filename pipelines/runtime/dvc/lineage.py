@@ -27,7 +27,7 @@ import filelock
 from pipelines.graph.key import run_key
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of, kind_writing
-from pipelines.graph.run import Run
+from pipelines.graph.run import Run, is_fingerprint
 from pipelines.own_code import observed
 from pipelines.runtime import experiments
 from pipelines.runtime.dependencies import fingerprints, our_code
@@ -123,9 +123,7 @@ def with_hashes(begun: Stage, hashes: Mapping[str, str]) -> Stage:
 
 def _edited_code(identity: Stage) -> list[str]:
     """List the stage's source files that were edited after its fingerprints were written."""
-    return fingerprints.edited(
-        filter(fingerprints.is_fingerprint, map(Path, identity.hashes)), identity.root
-    )
+    return fingerprints.edited(filter(is_fingerprint, map(Path, identity.hashes)), identity.root)
 
 
 def as_dvc_sees_it(name: str, root: Path) -> Stage:
@@ -336,7 +334,7 @@ def _edits_outside_snapshot(begun: Stage) -> Iterator[str]:
     """Yield a phrase for each changed input that a snapshot does not hold."""
     for dependency in _begun_definitions[begun.name].deps:
         path = str(dependency.def_path)
-        if path not in begun.hashes or fingerprints.is_fingerprint(Path(path)):
+        if path not in begun.hashes or is_fingerprint(Path(path)):
             continue
         if not dependency.exists:
             yield f"{path} is missing"
@@ -389,4 +387,4 @@ def _flat(params: Mapping[str, object], prefix: str = "") -> dict[str, object]:
 
 def _is_code(path: str) -> bool:
     # The `source` of the parallax corpus may be its Python package.
-    return fingerprints.is_fingerprint(Path(path)) or path.partition("/")[0] in PACKAGES
+    return is_fingerprint(Path(path)) or path.partition("/")[0] in PACKAGES

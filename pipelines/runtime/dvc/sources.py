@@ -16,8 +16,7 @@ import yaml
 
 from pipelines.clips.datasets import locations
 from pipelines.graph.registry import kind_writing
-from pipelines.graph.study import checksum_file as checksum_file
-from pipelines.graph.study import local_footage
+from pipelines.graph.study import checksum_file, local_footage
 from pipelines.params import Params
 from pipelines.runtime import experiments
 from pipelines.runtime.dvc.folder_hash import file_hashes, folder_hash

@@ -13,7 +13,8 @@ from pipelines.clips.datasets.locations import how_to_get
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.graph.stage_name import StageName
-from pipelines.runtime.dvc import cells_file, dvc_lock, sources
+from pipelines.graph.study import checksum_file
+from pipelines.runtime.dvc import cells_file, dvc_lock
 from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
@@ -129,7 +130,7 @@ class StageGraph:
         corpus = params.load(self._root / "params.yaml").corpora[stage.key]
         if (self._root / corpus.source).exists():
             return None
-        if not (self._root / sources.checksum_file(stage.key)).is_file():
+        if not (self._root / checksum_file(stage.key)).is_file():
             return corpus.source
         has_lr = isinstance(corpus, params.Pairs | params.Unpaired)
         reads = kind.writes(layout.HR) or (reads_frames and has_lr)

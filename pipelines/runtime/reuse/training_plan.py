@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pipelines.graph import registry
 from pipelines.graph.key import changed_clips, changed_settings_or_code, run_key
 from pipelines.graph.registry import creates_by_training, kind_writing
 from pipelines.graph.run import Run
@@ -22,7 +23,6 @@ from pipelines.support.console.notes import briefly
 from pipelines.support.errors import VSRError
 from pipelines.training.optimisation.schedules import has_cosine_over_all_steps, learnings_of
 from pipelines.training.saved_network import RECORD, WEIGHTS
-from pipelines.workspace import costs
 
 
 @dataclass
@@ -50,7 +50,7 @@ def make(root: Path, loaded: Params, todo: Collection[str]) -> Plan:
     Raises:
         VSRError: dvc.yaml or dvc.lock is invalid.
     """
-    schedules = costs.schedules(loaded)
+    schedules = registry.schedules(loaded)
     trainings = sorted(stage for stage in todo if stage in schedules)
     plan = Plan()
     if trainings:
@@ -73,7 +73,7 @@ def _plan(
         if "://" in corpus.source and kind_writing(layout.HR).stage(name) in todo:
             buckets.append(corpus.source)
     today = workspace.today(root, work, unlisted=buckets)
-    schedules = costs.schedules(loaded)
+    schedules = registry.schedules(loaded)
     plan = Plan()
     first_with_key: dict[str, str] = {}
     new = []

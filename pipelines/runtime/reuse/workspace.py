@@ -12,8 +12,9 @@ from pipelines.graph.contents import Contents
 from pipelines.graph.key import Key, Keys
 from pipelines.graph.kind import Role
 from pipelines.graph.registry import kind_of, kind_writing
-from pipelines.graph.run import STAGE_CODE, Run, folder_of
+from pipelines.graph.run import STAGE_CODE, Run, folder_of, is_fingerprint
 from pipelines.graph.stage_name import StageName
+from pipelines.graph.study import checksum_file
 from pipelines.own_code import observed
 from pipelines.params import overlaps
 from pipelines.restoring.external import checksums
@@ -21,10 +22,10 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, lockfile, sources
 from pipelines.runtime.dvc.definitions import Definitions
 from pipelines.runtime.dvc.run_cache import Records
+from pipelines.runtime.repository import repository
 from pipelines.runtime.reuse import clip_sources, option_defaults, tensors
 from pipelines.runtime.reuse.index import Index
 from pipelines.runtime.reuse.today import Today
-from pipelines.runtime.storage import integrity
 from pipelines.runtime.storage.cache import Cache
 from pipelines.support import layout
 from pipelines.support.disk import atomic, digests
@@ -43,9 +44,9 @@ class FinishedWork:
 
     def __init__(self, root: Path, *, pull: bool = False) -> None:
         self._root = root
-        self.cache = Cache(integrity.repository(root), pull=pull)
+        self.cache = Cache(repository(root), pull=pull)
         self._records = Records(root)
-        run_cache = Path(integrity.repository(root).stage_cache.cache_dir)
+        run_cache = Path(repository(root).stage_cache.cache_dir)
         self._descriptions = run_cache.with_name("descriptions")
         of_tensors = partial(tensors.digest_of_cached, root, self.cache)
         self.contents = Contents(self._read, self._runs_with_output, self._download, of_tensors)
@@ -192,9 +193,9 @@ class Workspace:
 
     def _hash_of(self, path: str) -> str | None:
         name = Path(path).stem
-        if fingerprints.is_fingerprint(Path(path)):
+        if is_fingerprint(Path(path)):
             return self._contents.add(self._fingerprint(path))
-        if Path(path) == sources.checksum_file(name):
+        if Path(path) == checksum_file(name):
             checksum = sources.checksums(self._root, self._loaded, [name]).get(name)
             return self._contents.add(sources.content(checksum)) if checksum else None
         if folder_of(path) == layout.TOOLS:
@@ -241,5 +242,5 @@ def dvc_hash(root: Path, path: str) -> str | None:
 
     if not (root / path).exists():
         return None
-    stage = Stage(integrity.repository(root), wdir=str(root))
+    stage = Stage(repository(root), wdir=str(root))
     return str(Dependency(stage, path, hash_name="md5").get_hash().value)

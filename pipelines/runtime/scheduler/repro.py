@@ -22,8 +22,14 @@ from typing import NamedTuple
 
 from pipelines import params
 from pipelines.clips.datasets import locations
+from pipelines.graph import registry
 from pipelines.graph.kind import Role, Unit
-from pipelines.graph.registry import all_kinds, creates_by_training, kind_of, kind_writing
+from pipelines.graph.registry import (
+    all_kinds,
+    creates_by_training,
+    kind_of,
+    kind_writing,
+)
 from pipelines.params import Suite
 from pipelines.restoring.external import checksums
 from pipelines.runtime import shortcuts
@@ -266,7 +272,7 @@ def _room(loaded: params.Params | None, todo: Collection[str]) -> int:
     """The number of stages that the cluster has room for at a time."""
     from pipelines.runtime.ray import cluster, sizing
 
-    schedules = costs.schedules(loaded) if loaded else {}
+    schedules = registry.schedules(loaded) if loaded else {}
     with cluster.ensure_connection():
         jobs = sizing.stages_that_fit(
             each.batch for name, each in schedules.items() if name in todo

@@ -19,7 +19,7 @@ from uuid import uuid4
 
 from pipelines.graph.run import hashes
 from pipelines.runtime.dvc import lockfile
-from pipelines.runtime.repository import repository as repository
+from pipelines.runtime.repository import repository
 from pipelines.runtime.storage.cache import Cache, has_md5, md5_of
 from pipelines.support import layout
 from pipelines.support.disk import atomic, checks

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pipelines.graph.registry import kind_of, kind_writing
+from pipelines.graph.study import checksum_file
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dvc import dvc_lock, lockfile, sources
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph, is_refreshed
@@ -213,7 +214,7 @@ def recall_source(root: Path, corpus: str, source: str) -> bool:
     It comes from DVC's cache or remote. Returns False if neither has it, or if the corpus was not
     ingested from this `source`.
     """
-    file = sources.checksum_file(corpus)
+    file = checksum_file(corpus)
     entry = lockfile.read(root).get(kind_writing(layout.HR).stage(corpus), {})
     md5 = lockfile.by_path(entry, "deps").get(file.as_posix(), {}).get("md5")
     same = any(value.get("source") == source for _, _, value in lockfile.values(entry))

@@ -23,7 +23,8 @@ from pipelines.graph.run import hashes
 from pipelines.graph.sizes import CorpusSize
 from pipelines.runtime import ledger
 from pipelines.runtime.dvc import cells_file, lineage, lockfile
-from pipelines.runtime.storage import cache_copies, corpus_sizes, integrity
+from pipelines.runtime.repository import repository
+from pipelines.runtime.storage import cache_copies, corpus_sizes
 from pipelines.runtime.storage.cache import Cache
 from pipelines.support import layout, settings
 from pipelines.support.disk.digests import files_below
@@ -155,7 +156,7 @@ def _stored_outputs(root: Path) -> dict[str, dict[str, int]]:
     locked = lockfile.read(root)
     if not locked:
         return {}
-    cache = Cache(integrity.repository(root), pull=False)
+    cache = Cache(repository(root), pull=False)
     stored = {}
     for stage, entry in locked.items():
         if all(cache.path(md5).is_file() for md5 in hashes(entry, "outs").values()):

@@ -32,7 +32,7 @@ from pipelines.graph.run import hashes
 from pipelines.runtime import experiments
 from pipelines.runtime.dvc import lineage, lockfile
 from pipelines.runtime.dvc.lineage import Stage
-from pipelines.runtime.storage import integrity
+from pipelines.runtime.repository import repository
 from pipelines.runtime.storage.cache import Cache
 from pipelines.support import settings
 from pipelines.support.disk import atomic
@@ -184,7 +184,7 @@ def _is_recorded(root: Path, receipt: _Receipt) -> bool:
             or hashes(entry, "outs") != receipt.outs
         ):
             return False
-    cache = Cache(integrity.repository(root), pull=False)
+    cache = Cache(repository(root), pull=False)
     for md5 in receipt.outs.values():
         files = cache.files(Path(), md5)
         if files is None or not all(cache.path(each).is_file() for each in files.values()):
@@ -194,7 +194,7 @@ def _is_recorded(root: Path, receipt: _Receipt) -> bool:
 
 def _drop_second_copies(root: Path, receipt: _Receipt) -> None:
     """Keep the recorded outputs of a stage on the disk once, if the cache uses hard links."""
-    cache = Cache(integrity.repository(root), pull=False)
+    cache = Cache(repository(root), pull=False)
     if receipt.in_copy or not cache.prefers_hard_links:
         return
     for path, output_md5 in receipt.outs.items():
@@ -222,7 +222,7 @@ def _locked_entry(root: Path, stage: str) -> lockfile.Entry:
 
 def _remove_empty_runs(root: Path) -> None:
     """Delete the folders of DVC's run cache that got no entry. DVC crashes when it reads one."""
-    runs = Path(integrity.repository(root).stage_cache.cache_dir)
+    runs = Path(repository(root).stage_cache.cache_dir)
     for folder in runs.glob("*/*"):
         with suppress(OSError):  # it is not empty
             folder.rmdir()

@@ -11,6 +11,7 @@ from pipelines.evaluation import results
 from pipelines.evaluation.results import Cell
 from pipelines.graph import registry
 from pipelines.graph.key import run_key
+from pipelines.graph.registry import schedules
 from pipelines.graph.run import Run
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params
@@ -23,7 +24,6 @@ from pipelines.runtime.tracking.stage_runs import EVALUATIONS, MEASUREMENTS, MET
 from pipelines.support import layout
 from pipelines.support.checkout import PROJECT
 from pipelines.training import saved_network
-from pipelines.workspace import costs
 
 log = logging.getLogger(__name__)
 
@@ -121,7 +121,7 @@ def _loggers(
         EVALUATIONS: {},
         MEASUREMENTS: {},
     }
-    for name in costs.schedules(loaded).keys() & stages.keys():
+    for name in schedules(loaded).keys() & stages.keys():
         if record := records.get(StageName(name).key):
             curves.recall(root, record["run_key"])  # for the report, too
             loggers[METHODS][record["run_key"]] = partial(

@@ -24,7 +24,6 @@ from pipelines.runtime.storage import cache_copies
 from pipelines.runtime.trial import sample
 from pipelines.support.console.progress import format_duration
 from pipelines.support.disk.downloads import check_room
-from pipelines.workspace import costs
 
 
 @dataclass
@@ -94,7 +93,7 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
         VSRError: the results would not fit on the workspace's disk.
     """
     entries = lockfile.read(scratch)
-    schedules = {name: each for name, each in costs.schedules(loaded).items() if name in entries}
+    schedules = {name: each for name, each in registry.schedules(loaded).items() if name in entries}
     cluster = _cluster(jobs, list(schedules.values()))
     estimates = _estimates(root, scratch, loaded, entries, cluster)
     with closing(StageGraph(scratch)) as stages:
@@ -147,7 +146,7 @@ def _estimates(
     from pipelines.training.validation import TEST_CLIPS
 
     reduced = params.load(scratch / "params.yaml")
-    tried, schedules = costs.schedules(reduced), costs.schedules(loaded)
+    tried, schedules = registry.schedules(reduced), registry.schedules(loaded)
     of_trial = registry.stages(cells_file.study(scratch, reduced))
     estimates = {}
     for name, seconds in plan.Times(scratch / repro.TIMES).expected(entries).items():

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.degradations.draw import all_steps
+from pipelines.graph.registry import schedules
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Experiment, Params, Schedule, Training
 from pipelines.params.own_code import entries_in
@@ -19,7 +20,6 @@ from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import repeated_footage
-from pipelines.workspace import costs
 
 _OUTDATED = digests.md5(b"a learning rate that rose towards final_rate")
 """A fingerprint's hash that no workspace has. Release 0.9 wrote it for its one correction."""
@@ -60,7 +60,7 @@ def outdate(entry: Entry) -> None:
 
 def trains_differently(root: Path, loaded: Params, stage: str, release: str | None) -> bool:
     """Whether a stage gives other weights today than in an earlier `release`, None before 0.9."""
-    recipe = costs.schedules(loaded).get(stage)
+    recipe = schedules(loaded).get(stage)
     if recipe is None:
         return False
     from pipelines.tools.migration import wrong_trainings  # it imports torch, which takes seconds

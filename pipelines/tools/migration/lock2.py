@@ -9,6 +9,7 @@ import json
 from collections.abc import Collection
 from pathlib import Path
 
+from pipelines.graph.run import is_fingerprint
 from pipelines.graph.settings import INHERITED_TRAINING, METHODS
 from pipelines.graph.stage_name import StageName
 from pipelines.own_code import observed
@@ -20,6 +21,7 @@ from pipelines.runtime.storage.cache import Cache
 from pipelines.support import checkout
 from pipelines.support.disk import digests
 from pipelines.tools.migration import params2, stage_names
+from pipelines.workspace import yaml_editor
 
 
 def convert(entries: Entries, root: Path, cache: Cache, unedited: Collection[str]) -> Entries:
@@ -57,6 +59,21 @@ def of_released_code(entries: Entries) -> Entries:
     return released
 
 
+def mark_published(entries: Entries, root: Path) -> None:
+    """Add `as_published` to each recorded profile that has gained only this key, in place.
+
+    The key asks for what every release up to 0.10 did, so such a training stays current.
+    """
+    methods = yaml_editor.values_of((root / METHODS).read_text(encoding="utf-8"))
+    for entry in entries.values():
+        profiles = entry.get("params", {}).get(METHODS, {})
+        for key, recorded in profiles.items():
+            method, _, name = key.partition(".")
+            marked = {**recorded, "as_published": True}
+            if methods.get(method, {}).get(name) == marked:
+                profiles[key] = marked
+
+
 def on_disk(root: Path) -> dict[str, str]:
     """The MD5 of each fingerprint that is now in the workspace, keyed by path."""
     return {
@@ -67,7 +84,7 @@ def on_disk(root: Path) -> dict[str, str]:
 
 def fingerprint(path: str) -> Path | None:
     """The fingerprint that replaces an old dependency on code, or None if `path` is data."""
-    if fingerprints.is_fingerprint(Path(path)):
+    if is_fingerprint(Path(path)):
         return Path(path)
     if links := releases.LINKS.fullmatch(path):
         return (
@@ -101,7 +118,7 @@ def user_edited(
     Such a stage stays outdated. The answer is no if DVC's cache has lost the fingerprint.
     """
     path, md5 = Path(str(dep["path"])), str(dep.get("md5"))
-    if not (fingerprints.is_fingerprint(path) and (root / path).is_file() and cache.check(md5)):
+    if not (is_fingerprint(path) and (root / path).is_file() and cache.check(md5)):
         return False
     old, new = (json.loads(file.read_bytes()) for file in (cache.path(md5), root / path))
     # Up to 0.9, a file that the code reads had an entry only while it differed from its first state.

@@ -6,6 +6,7 @@ import hashlib
 from pathlib import Path
 
 from pipelines.graph.kinds.preflight import SOURCE
+from pipelines.graph.study import checksum_file
 from pipelines.params import Params
 from pipelines.runtime.dvc import lockfile, sources
 from pipelines.runtime.dvc.lockfile import Entries
@@ -21,7 +22,7 @@ def convert(entries: Entries, root: Path, loaded: Params) -> list[str]:
     """
     stages = []
     for name, source in sources.local(root, loaded).items():
-        file = sources.checksum_file(name).as_posix()
+        file = checksum_file(name).as_posix()
         for group in ("given", "ingest"):
             deps = entries.get(f"{group}@{name}", {}).get("deps", [])
             for index, dep in enumerate(deps):

@@ -62,6 +62,7 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     recorded = lockfile.read(root)
     work = FinishedWork(root)
     entries = lock2.convert(recorded, root, work.cache, plan.former_digests)
+    lock2.mark_published(entries, root)
     entries = stage_names.convert(entries, root, loaded, work.contents)
     checksums = lock3.convert(entries, root, loaded)
     # Releases up to 0.6 made all cells and splits. They stay, whatever params.yaml now selects.

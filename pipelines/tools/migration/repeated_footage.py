@@ -6,6 +6,7 @@ from pathlib import Path
 
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.graph.kinds import guidance, held_out
+from pipelines.graph.registry import schedules
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params, Training, overlaps
 from pipelines.params.references import IN_STEP
@@ -14,7 +15,6 @@ from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.reuse.workspace import dvc_hash
 from pipelines.support import layout
 from pipelines.support.errors import VSRError
-from pipelines.workspace import costs
 
 
 def convert(entries: Entries, root: Path, loaded: Params) -> None:
@@ -24,7 +24,7 @@ def convert(entries: Entries, root: Path, loaded: Params) -> None:
     stage has. So the stage runs once the clips are here, and reuses its weights if none repeats.
     """
     study = cells_file.study(root, loaded)
-    for stage in entries.keys() & costs.schedules(loaded).keys():
+    for stage in entries.keys() & schedules(loaded).keys():
         network, entry = StageName(stage).key, entries[stage]
         training = overlaps.training_of(loaded, network)
         corpora = set(overlaps.held_out_corpora(loaded, network)).difference(study.unavailable)

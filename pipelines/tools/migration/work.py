@@ -12,7 +12,7 @@ from pipelines.clips.store import MANIFEST
 from pipelines.graph.kind import Unit
 from pipelines.graph.kinds import guidance
 from pipelines.graph.registry import kind_of
-from pipelines.graph.run import Run, folder_of, hashes
+from pipelines.graph.run import Run, folder_of, hashes, is_fingerprint
 from pipelines.graph.stage_name import StageName
 from pipelines.runtime import tracking
 from pipelines.runtime.dependencies import fingerprints
@@ -96,7 +96,7 @@ def _old_keys(stage: lineage.Stage, before: Entries, plan: Plan) -> Iterator[str
                     (path, Dependency(Stage(repo, wdir=str(stage.root)), path).get_hash().value)
                 )
     work = FinishedWork(stage.root)
-    code = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
+    code = [Path(path) for path in stage.hashes if is_fingerprint(Path(path))]
     candidates: dict[Path, list[tuple[str, str]]] = {path: [] for path in code}
     for path, md5 in known:
         recorded = lockfile.item(path, str(md5))

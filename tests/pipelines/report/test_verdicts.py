@@ -16,7 +16,8 @@ from pipelines import weights
 from pipelines.evaluation import results
 from pipelines.evaluation.results import Cell, ClipScores, Scores
 from pipelines.report.papers import verdicts
-from pipelines.report.render import formats, latex
+from pipelines.report.render import formats
+from pipelines.report.render.latex_text import escape
 from pipelines.support import checkout
 from pipelines.support.spreadsheets import as_text
 from pipelines.tools.diagnosis.candidates import candidates
@@ -148,9 +149,7 @@ def test_a_table_as_latex(tmp_path):
         r"bicubic & \underline{23.78} & \underline{0.6347} & -- \\",
         r"BasicVSR (pretrained) $\cdot$ basicvsr\_vimeo90k\_bi\_basicsr & \textbf{27.24} & \textbf{0.8251} & -- \\",
     ]
-    assert (
-        latex.escape("\\input{x} 5% & $y_1$\n#") == r"\textbackslash{}input\{x\} 5\% \& \$y\_1\$ \#"
-    )
+    assert escape("\\input{x} 5% & $y_1$\n#") == r"\textbackslash{}input\{x\} 5\% \& \$y\_1\$ \#"
 
 
 def test_names_are_no_formulas():

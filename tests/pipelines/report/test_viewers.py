@@ -19,6 +19,7 @@ from pipelines.evaluation import results
 from pipelines.report.analysis import answer, tables
 from pipelines.report.render import fonts, latex, strip
 from pipelines.report.render import page as report
+from pipelines.report.render.latex_text import escape
 from pipelines.report.viewers import page, preferences, scaling, votes
 from pipelines.support.errors import VSRError
 from tests.support import fabricated
@@ -323,10 +324,8 @@ def test_an_installed_font_supplies_what_the_default_lacks(monkeypatch):
 
 
 def test_latex_spells_out_symbols_or_says_which_compiler_it_needs():
-    assert latex.escape("ΔE₀₀ ≤ 2°, µ² für Α") == (
-        r"$\Delta$E$_0$$_0$ $\leq$ 2$^\circ$, $\mu$$^2$ für A"
-    )
-    assert "xelatex" not in latex.floating("a", latex.escape("λ für Łódź"), "l", [])
+    assert escape("ΔE₀₀ ≤ 2°, µ² für Α") == (r"$\Delta$E$_0$$_0$ $\leq$ 2$^\circ$, $\mu$$^2$ für A")
+    assert "xelatex" not in latex.floating("a", escape("λ für Łódź"), "l", [])
     assert "xelatex or lualatex, and a font that has these characters: д街\n" in latex.floating(
-        "a", latex.escape("街"), "l", [latex.escape("д")]
+        "a", escape("街"), "l", [escape("д")]
     )

@@ -22,6 +22,7 @@ from ray.util.placement_group import placement_group_table
 import models
 from pipelines import params
 from pipelines.evaluation import metrics
+from pipelines.graph.registry import schedules
 from pipelines.restoring import devices
 from pipelines.runtime import doctor, placement
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, priority, sizing, trainer
@@ -32,7 +33,7 @@ from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
 from pipelines.support.machine import cuda
 from pipelines.training import saved_network
-from pipelines.workspace import costs, creation
+from pipelines.workspace import creation
 from stages.evaluation.score_clips import runs_network
 from tests.support.moving import schedule
 
@@ -387,7 +388,7 @@ def test_four_trainings_of_eight_workers_fill_32_gpus_without_a_flag(head, monke
     shutil.copytree(params.ROOT / "recipes", tmp_path / "recipes")
     (tmp_path / "params.yaml").write_text(creation.params_of(["dcgu"]).text)
     loaded = params.load(tmp_path / "params.yaml")
-    trainings = costs.schedules(loaded)
+    trainings = schedules(loaded)
     jobs = repro._room(loaded, trainings)
     monkeypatch.setenv("VSR_PARALLEL_STAGES", str(jobs))
     started = repro._startable(list(trainings), [], jobs)

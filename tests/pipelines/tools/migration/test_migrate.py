@@ -342,6 +342,14 @@ def test_a_training_whose_masks_were_made_anew_stays_outdated(tmp_path):
     assert read != masks["md5"] and converted["train@guided"]["cmd"].endswith(" --priors segments")
 
 
+@pytest.mark.slow
+def test_a_profile_that_only_gains_as_published_keeps_its_training(tmp_path):
+    root = unpack("948ef3a", tmp_path)
+    edit(root / "recipes/methods.yaml", "least: {options", "least: {as_published: true, options")
+    assert "No finished training is outdated" in migrate(root)
+    assert changed(root) == {"check"}
+
+
 def test_a_stage_of_the_user_with_a_name_that_we_need_is_refused(tmp_path):
     root = unpack("948ef3a", tmp_path)
     edit(root / "dvc.yaml", "  archive:", "  tool:")

@@ -50,10 +50,13 @@ def _former_keys(root: Path, stage: str, run: Run) -> set[str]:
     return keys
 
 
-def _retag_runs(stage_by_key: Mapping[str, str], entries: Entries) -> None:
+def runs_in(experiment: str, where: str = "") -> dict[tracking.Run, dict[str, str]]:
+    """Like `tracking.find_runs`, but empty for a copy of a workspace that lacks MLflow's file."""
     database = connection.sqlite_file(tracking.uri())
-    if database and not database.exists():
-        return
+    return {} if database and not database.exists() else tracking.find_runs(experiment, where)
+
+
+def _retag_runs(stage_by_key: Mapping[str, str], entries: Entries) -> None:
     experiments = {
         stage_runs.METHODS: mirror.MIGRATED_KEY,
         stage_runs.EVALUATIONS: tracking.RUN_KEY,
@@ -61,7 +64,7 @@ def _retag_runs(stage_by_key: Mapping[str, str], entries: Entries) -> None:
         priors.EXPERIMENT: tracking.RUN_KEY,
     }
     for experiment, tag in experiments.items():
-        for run, tags in tracking.find_runs(experiment).items():
+        for run, tags in runs_in(experiment).items():
             if stage := stage_by_key.get(tags.get(tracking.RUN_KEY, "")):
                 run.tag({tag: run_key(stage, Run.from_entry(entries[stage]))})
 

@@ -22,7 +22,13 @@ from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.support import layout
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
-from pipelines.tools.migration import corrections, former_run_keys, lock2, stage_names
+from pipelines.tools.migration import (
+    corrections,
+    finished_runs,
+    former_run_keys,
+    lock2,
+    stage_names,
+)
 from pipelines.tools.migration.plan import Plan
 
 
@@ -64,7 +70,7 @@ def carry_over(root: Path, before: Entries, plan: Plan) -> Iterator[str]:
             and not stage.work.exists()
             and folder.name in _old_keys(stage, before, plan)
         ):
-            for run in tracking.find_runs(
+            for run in finished_runs.runs_in(
                 "vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"
             ):
                 run.tag({tracking.RUN_KEY: stage.run_key})

@@ -12,7 +12,6 @@ from pipelines.graph.stage_name import StageName
 from pipelines.params import Experiment, Params, Schedule, Training
 from pipelines.params.own_code import entries_in
 from pipelines.params.references import IN_STEP
-from pipelines.params.rising_rates import rate_rose
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.support import layout
@@ -20,6 +19,7 @@ from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import repeated_footage
+from pipelines.tools.migration.rising_rates import rate_rose
 
 _OUTDATED = digests.md5(b"a learning rate that rose towards final_rate")
 """A fingerprint's hash that no workspace has. Release 0.9 wrote it for its one correction."""

@@ -70,12 +70,16 @@ def _retag_runs(stage_by_key: Mapping[str, str], entries: Entries) -> None:
 
 
 def _relabel_states(root: Path, stage_by_key: Mapping[str, str]) -> None:
-    work = workspace.FinishedWork(root)
     entries = lockfile.read(root)
     for folder, label in usable_checkpoints.labelled(root / usable_checkpoints.KEPT):
         if stage := stage_by_key.get(label.run_key):
-            run = Run.from_entry(entries[stage])
-            key = work.keys.of(run)
-            procedure = usable_checkpoints.procedure_of(key)
-            data = sorted(run.deps[path] for path in run.inputs)
-            replace(label, key=key.digest, procedure=procedure, data=data).write(folder)
+            relabel(root, folder, Run.from_entry(entries[stage]))
+
+
+def relabel(root: Path, folder: Path, run: Run) -> None:
+    """Give the checkpoints in a folder today's key of their training, so that plans find them."""
+    if label := usable_checkpoints.label_of(folder):
+        key = workspace.FinishedWork(root).keys.of(run)
+        procedure = usable_checkpoints.procedure_of(key)
+        data = sorted(run.deps[path] for path in run.inputs)
+        replace(label, key=key.digest, procedure=procedure, data=data).write(folder)

@@ -74,6 +74,7 @@ def carry_over(root: Path, before: Entries, plan: Plan) -> Iterator[str]:
                 "vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"
             ):
                 run.tag({tracking.RUN_KEY: stage.run_key})
+            finished_runs.relabel(root, folder, Run(stage.command, stage.params, stage.hashes, {}))
             folder.rename(stage.work)
         resumes = folder == stage.work or not folder.exists()
         fate = "will resume" if resumes else "had other params, data or code, and will start anew"

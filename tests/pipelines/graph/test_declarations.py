@@ -14,7 +14,7 @@ from pipelines.graph.kind import Read
 from pipelines.graph.registry import all_kinds, kind_of, kind_writing
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
-from pipelines.support import checkout
+from pipelines.support import checkout, layout
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -91,6 +91,17 @@ def test_the_runtime_spells_no_name_of_a_stage():
             if isinstance(node, ast.Constant) and str(node.value).startswith(prefixes):
                 spelt.append(f"{file.name}:{node.lineno}")
     assert not spelt
+
+
+def test_only_the_layout_spells_a_data_folder():
+    folders = [value for value in vars(layout).values() if str(value).startswith("data/")]
+    assert len(folders) >= 9
+    spelt = []
+    for file in (*(ROOT / "pipelines").rglob("*.py"), *(ROOT / "stages").rglob("*.py")):
+        text = file.read_text()
+        if any(f'"{folder}' in text for folder in folders) or '/ "data"' in text:
+            spelt.append(file.relative_to(ROOT).as_posix())
+    assert spelt == ["pipelines/support/layout.py"]
 
 
 @pytest.mark.slow

@@ -297,6 +297,8 @@ def test_the_last_release_runs_nothing_again_and_keeps_its_runs(tmp_path):
 
     said = migrate(root)
     assert "No finished training is outdated" in said and "training will resume" in said
+    (resumed,) = training_plan.make(root, params.load(root / PARAMS), ["train@interrupted"]).lines
+    assert resumed == "Will be resumed: interrupted (from its last checkpoint)."
     entries = lockfile.read(root)
     assert entries.keys() == remaining(stages) | {"tool@theirs"} and "archive" in entries
     assert changed(root) == {"check"}

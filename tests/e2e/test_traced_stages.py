@@ -2,15 +2,11 @@
 
 import json
 
-import imageio_ffmpeg
-import numpy as np
 import pytest
 
 from pipelines.graph.registry import all_kinds, kind_of
-from tests.support import choices
-from tests.support.front_door import put
 from tests.support.project import clone
-from tests.support.tiny_workspace import tiny
+from tests.support.tiny_workspace import add_files_of_every_kind, with_every_kind
 
 pytest.importorskip("diffusers")
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
@@ -25,54 +21,12 @@ BESIDE_THE_RESULT = {
 """Code that a stage may run although it is not in its fingerprints, with the reason."""
 
 
-def with_every_kind(params):
-    denoiser = params["methods"]["sdatc_mini"]["small_denoiser"]
-    tiny(params)
-    short = {"iterations": 2, "validate_every": 2, "batch": 1}
-    denoiser["training"] |= {**short, "crop": 8, "clip_length": 2}
-    params["methods"]["sdatc_mini"] = {"small_denoiser": denoiser}
-    autoencoder = choices.shipped()["starts"]["latents_parallax"]
-    autoencoder["training"] |= {**short, "crop": 32}
-    params["starts"]["autoencoder"] = autoencoder
-    pair = {"corpus": "parallax", "degradation": "bi_x4"}
-    params["experiments"]["denoiser"] = {
-        "method": "sdatc_mini",
-        "profile": "small_denoiser",
-        "prior": "motion",
-        "start": "autoencoder",
-        **pair,
-    }
-    params["latents"] = {"sampled": {"start": "denoiser", **pair}}
-    params["corpora"]["photos"] = {
-        "kind": "frames",
-        "source": "photos",
-        "split": "train",
-        "hold_out": {"test": 1},
-    }
-    params["corpora"]["real"] = {"kind": "unpaired", "source": "photos", "scale": 4}
-    params["priors"]["grey"] = {"backend": "own", "code": "networks/grey.py:grey", "takes": "frame"}
-    scale = "scale={width}:{height}"
-    command = [
-        imageio_ffmpeg.get_ffmpeg_exe(),
-        "-i",
-        "{input}/%08d.png",
-        "-vf",
-        scale,
-        "{output}/%08d.png",
-    ]
-    params["externals"] = {"tool": {"command": command}}
-    params["cells"] = "named"
-
-
 @pytest.fixture(scope="module")
 def traced(tmp_path_factory):
     """The project, and for each stage the files that `ran` and its `deps`."""
     root = tmp_path_factory.mktemp("traced")
-    noise = np.random.default_rng(0).integers(0, 256, (3, 3, 32, 32, 3), np.uint8)
-    for name, frames in zip("abc", noise, strict=True):
-        put(root / "photos" / name, list(frames))
     project = clone(root, with_every_kind)
-    (root / "networks/grey.py").write_text("def grey(x):\n    return x.mean(-3, keepdim=True)\n")
+    add_files_of_every_kind(root)
     project.run("vsr", "repro", "--dry", "prior@grey-parallax-bi_x4")
     project.run("python", "-m", "tests.support.traced_stages", VSR_IN_PROCESS="1")
     return root, json.loads((root / "traced.json").read_text())

@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
+
+import imageio_ffmpeg
+import numpy as np
+from PIL import Image
+
+from tests.support import choices
 
 
 def tiny(params: dict[str, Any]) -> None:
@@ -89,3 +96,53 @@ def tiny(params: dict[str, Any]) -> None:
         "metrics": ["psnr", "ssim"],
     }
     params["suites"] = {"all": shown}
+
+
+def with_every_kind(params: dict[str, Any]) -> None:
+    """`tiny`, with a stage of every kind. It needs `add_files_of_every_kind`."""
+    denoiser = params["methods"]["sdatc_mini"]["small_denoiser"]
+    tiny(params)
+    short = {"iterations": 2, "validate_every": 2, "batch": 1}
+    denoiser["training"] |= {**short, "crop": 8, "clip_length": 2}
+    params["methods"]["sdatc_mini"] = {"small_denoiser": denoiser}
+    autoencoder = choices.shipped()["starts"]["latents_parallax"]
+    autoencoder["training"] |= {**short, "crop": 32}
+    params["starts"]["autoencoder"] = autoencoder
+    pair = {"corpus": "parallax", "degradation": "bi_x4"}
+    params["experiments"]["denoiser"] = {
+        "method": "sdatc_mini",
+        "profile": "small_denoiser",
+        "prior": "motion",
+        "start": "autoencoder",
+        **pair,
+    }
+    params["latents"] = {"sampled": {"start": "denoiser", **pair}}
+    params["corpora"]["photos"] = {
+        "kind": "frames",
+        "source": "photos",
+        "split": "train",
+        "hold_out": {"test": 1},
+    }
+    params["corpora"]["real"] = {"kind": "unpaired", "source": "photos", "scale": 4}
+    params["priors"]["grey"] = {"backend": "own", "code": "networks/grey.py:grey", "takes": "frame"}
+    scale = "scale={width}:{height}"
+    command = [
+        imageio_ffmpeg.get_ffmpeg_exe(),
+        "-i",
+        "{input}/%08d.png",
+        "-vf",
+        scale,
+        "{output}/%08d.png",
+    ]
+    params["externals"] = {"tool": {"command": command}}
+    params["cells"] = "named"
+
+
+def add_files_of_every_kind(root: Path) -> None:
+    """Write the footage and the code that `with_every_kind` names."""
+    noise = np.random.default_rng(0).integers(0, 256, (3, 3, 32, 32, 3), np.uint8)
+    for name, frames in zip("abc", noise, strict=True):
+        (root / "photos" / name).mkdir(parents=True)
+        for index, frame in enumerate(frames):
+            Image.fromarray(frame).save(root / "photos" / name / f"{index:03d}.png")
+    (root / "networks/grey.py").write_text("def grey(x):\n    return x.mean(-3, keepdim=True)\n")

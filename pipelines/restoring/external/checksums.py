@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -25,6 +26,9 @@ _DIGESTS = Path(".vsr/digests.json")
 
 COMMAND = "command.json"
 """The file with the hash of the command, beside the pairs' files. Measurements depend on it."""
+
+_CHECKSUM = re.compile(rb'\{\s*"files": \d+,\s*"sha256": "[0-9a-f]{64}"\s*\}\s*')
+"""What `text_of` gives."""
 
 
 def results_folder(external: External, corpus: str, degradation: str, root: Path) -> Path:
@@ -64,12 +68,19 @@ def record(params: Params, name: str, root: Path) -> None:
                         {file.relative_to(folder).as_posix(): sha256(file) for file in files}
                     )
                 texts[Path(corpus, f"{degradation}.json")] = text
-    if texts != {file.relative_to(out): file.read_text() for file in out.rglob("*.json")}:
-        ownership.reserve(root, out, partial(ownership.named_like, rf"{COMMAND}|[^/]+/[^/]+\.json"))
+    present = out.rglob("*.json")
+    if texts != {file.relative_to(out): file.read_text(errors="replace") for file in present}:
+        ownership.reserve(root, out, partial(_checksums_among, out))
         with atomic_folder(out) as building:
             for path, text in texts.items():
                 (building / path).parent.mkdir(exist_ok=True)
                 (building / path).write_text(text)
+
+
+def _checksums_among(folder: Path, names: set[str]) -> set[str]:
+    """Those of the names in a tool's folder of checksums whose files `record` can have written."""
+    candidates = ownership.named_like(rf"{COMMAND}|[^/]+/[^/]+\.json", names)
+    return {name for name in candidates if _CHECKSUM.fullmatch((folder / name).read_bytes())}
 
 
 def run_unedited(name: str, external: External, root: Path, run: Callable[[], T]) -> T:

@@ -57,6 +57,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
     """
     asked = {"clip": str(clip.resolve()), **asdict(request)}
     _check_folder(root, asked)
+    _reserve_preview(root)
     sample = side_by_side.open_sample(clip)
     device = machine.device()
     gpu = device == "cuda"
@@ -115,6 +116,11 @@ def _check_folder(root: Path, asked: dict[str, object]) -> None:
         raise VSRError(
             f"{root} exists and was not made by `vsr tune`: choose a new or empty folder."
         )
+
+
+def _reserve_preview(root: Path) -> None:
+    frames = partial(ownership.named_like, r"\d+/\d+\.jpg")
+    ownership.reserve(root, root / player.FOLDER, frames)
 
 
 def _begin(
@@ -185,8 +191,7 @@ def _restore_sample(
     models = {name: load(_weights_file(root, name), device=device) for name in names}
     preview = player.read(root)
     if preview is None or preview.made_from != side_by_side.made_from(sample, models, scale):
-        frames = partial(ownership.named_like, r"\d+/\d+\.jpg")
-        ownership.reserve(root, root / player.FOLDER, frames)
+        _reserve_preview(root)  # again, since this may be another process
         with limit_threads(machine.cores()), atomic.atomic_folder(root / player.FOLDER) as folder:
             preview = side_by_side.restore_excerpt(sample, models, scale, folder)
     return preview

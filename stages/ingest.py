@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from pipelines import params
-from pipelines.clips import gbuffers, readers, synthetic
+from pipelines.clips import combing, gbuffers, readers, synthetic
 from pipelines.clips.captions import sources as captions
 from pipelines.clips.captions import stored
 from pipelines.clips.corpora import by_code
@@ -30,6 +30,7 @@ from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.storage import space
 from pipelines.runtime.trial import sample
 from pipelines.runtime.workers import Worker
+from pipelines.support.errors import VSRError
 from stages import excerpts
 from stages.common import ROOT, Job, begin, end, main
 
@@ -86,6 +87,9 @@ def ingest(job: Job) -> None:
     for clips, stores in (hr_clips, outputs), (lr_clips, rendered):
         reused.update(ingested.find({short: path for short, (path, _) in stores.items()}))
         new += [clip for clip in clips if clip.name not in reused[next(iter(stores))]]
+    combing.check_corpus(corpus, new)
+    if refusal := motion_vectors.refusal_of(corpus, hr_clips, lr_clips):
+        raise VSRError(refusal)
     with placement.choose_placement(placement.reading(lengths(new))) as place:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}
@@ -110,10 +114,6 @@ def ingest(job: Job) -> None:
                 log.warning(f"{clip.attributes.source}: {note}.")
     if has_excerpts:
         excerpts.report_conversions(name, Store(job.path(HR)))
-    if corpus.kind in ("gbuffers", "rdg"):
-        for stores in outputs, rendered:
-            frames, buffers = (Store(path) for path, _ in stores.values())
-            motion_vectors.check_stores(frames, buffers)
     ingested.confirm()
     end(stage)
 

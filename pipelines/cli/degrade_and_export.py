@@ -51,6 +51,13 @@ def degrade(
     ] = False,
     exclude: Exclude = None,
     raw: Raw = None,
+    keep_fields: Annotated[
+        bool,
+        typer.Option(
+            "--keep-fields",
+            help="Degrade an interlaced video as it is, with its combing; by default it is an error.",
+        ),
+    ] = False,
 ) -> None:
     """Degrade footage to LR by a recipe.
 
@@ -60,7 +67,7 @@ def degrade(
     from pipelines.tools.footage.degrade_command import degrade_files, preview_file
 
     (preview_file if preview else degrade_files)(
-        source, destination, recipe, exclude=exclude, raw=raw
+        source, destination, recipe, exclude=exclude, raw=raw, keep_fields=keep_fields
     )
 
 

@@ -81,6 +81,7 @@ PANELS = {
         "--to",
         "--deinterlace",
         "--fields",
+        "--trust-motion",
     ),
     "Output files": ("--codec", "--crf", "--fps", "--no-sound", "--alpha", "--report"),
 }
@@ -308,6 +309,14 @@ def restore(
             help="Deinterlace as tff (top field first), bff or telecine, whatever the frames show."
         ),
     ] = None,
+    trust_motion: Annotated[
+        bool,
+        typer.Option(
+            "--trust-motion",
+            help="Take a renderer's motion vectors although they fit the frames in no known "
+            "convention, as where a mirror fills the frame.",
+        ),
+    ] = False,
     levels: Range = None,
     prompt: Annotated[
         str | None,
@@ -355,7 +364,7 @@ def restore(
         prior=prior, adapt=adapt, protocol=protocol, cuts=cuts, strength=strength,
         window=window, overlap=overlap, tile=tile, tile_overlap=tile_overlap,
         raw=raw, matrix=matrix, levels=levels, alpha=alpha, exclude=exclude,
-        start=start, end=end, deinterlace=deinterlace, fields=fields,
+        start=start, end=end, deinterlace=deinterlace, fields=fields, trust_motion=trust_motion,
         codec=codec, crf=crf, fps=fps, no_sound=no_sound, report=report,
     )  # fmt: skip
     if stream := live.is_stream(source, destination):

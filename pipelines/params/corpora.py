@@ -153,6 +153,9 @@ class OwnClips(WithSide):
     """A text file that names the clips to take, one at the start of each line, such as BasicSR's
     `meta_info_file`. Its path is absolute or relative to the workspace. Listed clips that are
     missing get a warning."""
+    keep_fields: bool | None = optional()
+    """Store interlaced videos as they are, with their combing. Without it they are refused, unless
+    the corpus takes `excerpts`, which are always deinterlaced."""
 
 
 class Excerpts(Strict):
@@ -196,6 +199,9 @@ class Footage(OwnClips):
     """The coordinate system of the normals in G-buffers: `world`, the default, as Blender writes
     them, or `camera` (x right, y down, z forward). Only normals in camera coordinates can be
     flipped together with a training crop."""
+    trust_motion: bool | None = optional()
+    """Take motion vectors of G-buffers that fit the frames in no known convention. Right ones can
+    look so, as where a mirror fills the frame. Without it they are refused."""
     exclude: list[str] = []
     """The names of clips to leave out."""
     excerpts: Excerpts | None = optional()
@@ -206,6 +212,8 @@ class Footage(OwnClips):
     def _check_excerpts(self) -> Self:
         if self.excerpts and (self.kind == "gbuffers" or self.images):
             raise ValueError("`excerpts` needs videos or plain folders of frames: remove it")
+        if self.excerpts and self.keep_fields:
+            raise ValueError("excerpts are always deinterlaced: remove `keep_fields`")
         if self.side and (self.excerpts or self.kind == "gbuffers"):
             raise ValueError("`side` cannot be combined with `excerpts` or G-buffers: remove one")
         return self

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Sequence
-from functools import partial
-from itertools import islice
+from dataclasses import replace
 
 import cv2
 import numpy as np
 
-from pipelines.clips.store import Store
+from pipelines import params
+from pipelines.clips.corpora.source_clips import Frames, SourceClip
 from pipelines.support.errors import VSRError
-
-log = logging.getLogger(__name__)
 
 CLIPS = 8
 """The clips of a corpus that are checked. A convention is that of the renderer, so a few show it."""
@@ -47,28 +44,48 @@ def spread(count: int) -> range:
     return range(1, count, -(-count // 7))
 
 
-def check(pairs: Sequence[Pair], source: str) -> None:
-    """Check the motion vectors of the clip `source`, and warn if they fit no known convention.
+def check_clip(pairs: Sequence[Pair], source: str, *, trusted: bool) -> None:
+    """Check the motion vectors of the clip `source`, which a command is going to restore.
 
     Raises:
-        VSRError: they are zero, or in another convention.
+        VSRError: they are zero or in another convention; or they fit none, and are not `trusted`.
     """
+    if refusal := _refusal(pairs, source, trusted, "give --trust-motion"):
+        raise VSRError(refusal)
+
+
+def refusal_of(corpus: params.Corpus, *listings: Sequence[SourceClip]) -> str | None:
+    """Say why the motion vectors of a corpus cannot be used; None if they can, or it has none.
+
+    The first `CLIPS` clips of each listing are read, such as the HR and the rendered LR clips.
+    """
+    # RDG's published data set cannot be exported again, and its layout fixes its convention.
+    trusted = not isinstance(corpus, params.Footage) or bool(corpus.trust_motion)
+    for clips in listings:
+        for clip in clips[:CLIPS]:
+            if not isinstance(clip.location, Frames) or not clip.location.buffers:
+                continue
+            source = f"{corpus.source}/{clip.source}"
+            remedy = "add `trust_motion: true` to the corpus"
+            if refusal := _refusal(_pairs_of(clip.location), source, trusted, remedy):
+                return refusal
+    return None
+
+
+def _refusal(pairs: Sequence[Pair], source: str, trusted: bool, remedy: str) -> str | None:
     fault = misfit(pairs)
     if fault == _UNEXPLAINED:
-        log.warning(f"{source}: {fault}.")
-    elif fault:
-        raise VSRError(f"{source}: {fault}.")
+        return None if trusted else f"{source}: {fault}, or {remedy} if they are right."
+    return fault and f"{source}: {fault}."
 
 
-def check_stores(frames: Store, buffers: Store) -> None:
-    """`check` the first `CLIPS` clips that have vectors in `buffers`."""
-    for name in islice(buffers.clips, CLIPS):
-        if "flow_backward" not in buffers.columns(name):
-            continue
-        clip, read = frames.clip(name), partial(frames.frame, name)
-        flow = partial(buffers.frame, name, column="flow_backward")
-        pairs = [(read(t - 1), read(t), flow(t)) for t in spread(clip.frames)]
-        check(pairs, str(clip.attributes.source))
+def _pairs_of(files: Frames) -> list[Pair]:
+    pairs = []
+    for t in spread(len(files.names)):
+        two = slice(t - 1, t + 1)
+        before, frame = replace(files, names=files.names[two], buffers=files.buffers[two]).read()
+        pairs.append((before["rgb"], frame["rgb"], frame["flow_backward"]))
+    return pairs
 
 
 def misfit(pairs: Sequence[Pair]) -> str | None:

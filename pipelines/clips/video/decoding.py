@@ -13,7 +13,7 @@ import av
 import numpy as np
 from av.filter import Graph
 
-from pipelines.clips.video.fields import Fields
+from pipelines.clips.video.fields import Fields, can_be_judged, detect
 from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format
 from pipelines.clips.video.probing import HD, VideoInfo, probe
 from pipelines.clips.video.process import damaged
@@ -82,6 +82,14 @@ def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np
     with VideoReader(path, info.raw) as file:
         for frame in _displayed_frames(file, info, kept):
             yield frame.to_ndarray(format="gray")
+
+
+def fields_of(path: Path, info: VideoInfo, kept: range | None = None) -> Fields | None:
+    """Detect how a video is interlaced; None if it is progressive. Arguments as in `decode`."""
+    count = info.frames if kept is None else len(kept)
+    if not can_be_judged(count, (info.height, info.width), info.interlaced):
+        return None
+    return detect(lumas(path, info, kept), info.interlaced)
 
 
 def _displayed_frames(
@@ -171,17 +179,17 @@ def check_pixels(path: Path, info: VideoInfo, *, deep: bool, alpha: Alpha) -> No
     if info.alpha and alpha == "refuse":
         raise VSRError(
             f"{path} has transparency ({info.pixels}), frames are opaque RGB: drop it, e.g. with "
-            f"`{_conversion(path, 'format=yuv420p', 'opaque')}`, or let `vsr restore` drop it "
+            f"`{conversion(path, 'format=yuv420p', 'opaque')}`, or let `vsr restore` drop it "
             "(--no-alpha) or restore it (--alpha)."
         )
     if info.depth > 8 and not deep:
         raise VSRError(
             f"{path} has {info.depth} bits per colour ({info.pixels}), frames have 8: convert it, "
-            f"e.g. `{_conversion(path, 'format=yuv420p', '8bit')}`."
+            f"e.g. `{conversion(path, 'format=yuv420p', '8bit')}`."
         )
 
 
-def _conversion(path: Path, filters: str, suffix: str) -> str:
+def conversion(path: Path, filters: str, suffix: str) -> str:
     """An ffmpeg command to suggest to the user, which writes a filtered copy of a video."""
     source, target = (shlex.quote(name) for name in (path.name, f"{path.stem}_{suffix}.mkv"))
     return f"ffmpeg -i {source} -vf {filters} -crf 12 -c:a copy {target}"

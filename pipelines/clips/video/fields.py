@@ -28,6 +28,9 @@ _MOVING = 0.5
 _ENOUGH = 20
 """Detection stops after this many cycles with motion."""
 
+_FEWEST_PIXELS = 20_000
+"""In a clip with fewer pixels, noise can look like combing, so only its tag is believed."""
+
 
 @dataclass(frozen=True)
 class Fields:
@@ -129,6 +132,12 @@ def _ready(graph: Graph) -> Iterator[av.VideoFrame]:
             yield graph.vpull()
         except (av.BlockingIOError, av.EOFError):
             return
+
+
+def can_be_judged(count: int, size: tuple[int, int], tagged: bool) -> bool:
+    """Whether `detect` can be trusted on a clip with `count` frames of a (height, width)."""
+    pixels = (count - 1) * size[0] * size[1]
+    return min(size) >= 4 and (tagged or pixels >= _FEWEST_PIXELS)
 
 
 def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from pipelines import params
-from pipelines.clips import media
+from pipelines.clips import combing, media
 from pipelines.clips.video.images import write_png
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, rng
@@ -39,13 +39,15 @@ def degrade_files(
     *,
     exclude: Iterable[str] | None = None,
     raw: str | None = None,
+    keep_fields: bool = False,
 ) -> None:
     """Degrade footage by a recipe, as `vsr degrade` does. The arguments are its options.
 
     The randomly drawn parameters are saved in a JSON file beside each degraded clip.
 
     Raises:
-        VSRError: the recipe is unknown or does not fit a clip, SRC cannot be read, or DST exists.
+        VSRError: the recipe is unknown or does not fit a clip, SRC cannot be read or is an
+            interlaced video, or DST exists.
     """
     source, destination = Path(source), Path(destination)
     steps = steps_of(recipe)
@@ -69,7 +71,7 @@ def degrade_files(
         _record_of(target).write_text(json.dumps({"degradation": recipe, **drawn}) + "\n")
 
     check_name(destination)
-    clips = _open_hr(source, exclude, raw)
+    clips = _open_hr(source, exclude, raw, keep_fields)
     check_apart(source, destination)
     for target in media.check_destination(destination, clips, lossless).values():
         if _record_of(target.path).exists():
@@ -78,9 +80,13 @@ def degrade_files(
 
 
 def _open_hr(
-    source: Path, exclude: Iterable[str] | None, raw: str | None
+    source: Path, exclude: Iterable[str] | None, raw: str | None, keep_fields: bool
 ) -> dict[str, media.Footage]:
-    return media.open_source(source, reading=reading("hr", exclude, raw, photographs=True))
+    clips = media.open_source(source, reading=reading("hr", exclude, raw, photographs=True))
+    for clip in clips.values():
+        if clip.info and not keep_fields:
+            combing.check_video(clip.path, clip.info, "give --keep-fields")
+    return clips
 
 
 def _record_of(target: Path) -> Path:
@@ -98,6 +104,7 @@ def preview_file(
     *,
     exclude: Iterable[str] | None = None,
     raw: str | None = None,
+    keep_fields: bool = False,
 ) -> None:
     """Write a PNG contact sheet of one frame of SRC's first clip after each step of a recipe.
 
@@ -114,7 +121,7 @@ def preview_file(
         )
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
-    clip = next(iter(_open_hr(source, exclude, raw).values()))
+    clip = next(iter(_open_hr(source, exclude, raw, keep_fields).values()))
     frames = list(itertools.islice(clip.frames(), PREVIEWED))
     drawn = draw(steps, rng(recipe, clip.name), len(frames), clip.size, float(clip.rate))
     middle = len(frames) // 2

@@ -18,9 +18,6 @@ from pipelines.support.errors import VSRError, unknown
 
 FIELDS = ("auto", "tff", "bff", "telecine")
 
-_FEWEST_PIXELS = 20_000
-"""In a clip with fewer pixels, noise can look like combing, so only its tag is believed."""
-
 
 @dataclass(frozen=True)
 class Position:
@@ -172,10 +169,8 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
 
 
 def _detect_fields(clip: Footage) -> fields.Fields | None:
-    is_tagged = clip.info is not None and clip.info.interlaced
-    pixels = (clip.count - 1) * clip.size[0] * clip.size[1]
-    if min(clip.size) < 4 or (pixels < _FEWEST_PIXELS and not is_tagged):
+    if clip.info:
+        return video.fields_of(clip.path, clip.whole or clip.info, clip.kept)
+    if not fields.can_be_judged(clip.count, clip.size, tagged=False):
         return None
-    if clip.info is None:
-        return fields.detect(to_uint8(frame[..., 1]) for frame in clip.frames())
-    return fields.detect(video.lumas(clip.path, clip.whole or clip.info, clip.kept), is_tagged)
+    return fields.detect(to_uint8(frame[..., 1]) for frame in clip.frames())

@@ -76,7 +76,14 @@ _INEFFECTIVE_PRIORS = {
 """What the user is told before a prior is computed for these weights, see docs/systems.md."""
 
 
-def guiding(network: Network, weights: Path | None, name: str | None, device: str) -> Guiding:
+def guiding(
+    network: Network,
+    weights: Path | None,
+    name: str | None,
+    device: str,
+    *,
+    trust_motion: bool = False,
+) -> Guiding:
     """Return a function that maps a clip to the network's inputs: frames, and priors by keyword.
 
     Args:
@@ -85,6 +92,7 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
         name: a prior of params.yaml, or several joined by commas; None for those in the record or
             of shipped weights, or for the G-buffers beside the frames.
         device: the device that computes the prior.
+        trust_motion: take a renderer's motion vectors that fit no known convention.
 
     Raises:
         VSRError: a prior is given but the network uses none or was trained with another; a needed
@@ -105,7 +113,7 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
         log.info(_INEFFECTIVE_PRIORS[published.file])
     if name is None:
         if "motion" in network.priors:
-            return partial(_with_gbuffers, network, set())
+            return partial(_with_gbuffers, network, trust_motion, set())
         if published and published.prior:
             schema = TypeAdapter[computed.Model](params.MaskModel | params.FlowModel)
             model = schema.validate_python(published.prior)
@@ -187,12 +195,12 @@ def _in_turn(steps: Sequence[Computing]) -> Guiding:
     return inputs
 
 
-def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
+def _with_gbuffers(network: Network, trusted: bool, checked: set[Path], clip: Clip) -> Inputs:
     """The frames of a rendered clip, and its priors from the G-buffer file beside each frame.
 
     Raises:
-        VSRError: its motion vectors are zero or in another convention. They are checked unless the
-            clip is among the `checked`, to which it is then added.
+        VSRError: see `motion_vectors.check_clip`, which gets `trusted`. The vectors are checked
+            unless the clip is among the `checked`, to which it is then added.
     """
     from pipelines.clips.corpora import own_footage
     from pipelines.priors import computed
@@ -206,21 +214,21 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
     frames = Frames(folder, tuple(file.name for file in clip.files))
     rendered = own_footage.with_buffers(frames, folder.entries().files, "or choose other weights")
     if clip.path not in checked:
-        _check_motion(clip, rendered)
+        _check_motion(clip, rendered, trusted)
         checked.add(clip.path)
     buffers = (rendered.read_buffers(file, clip.size) for file in rendered.buffers)
     return clip.frames(), computed.by_kind(buffers, network.priors)
 
 
-def _check_motion(clip: Footage, rendered: Frames) -> None:
-    from pipelines.priors.motion_vectors import check, spread
+def _check_motion(clip: Footage, rendered: Frames, trusted: bool) -> None:
+    from pipelines.priors.motion_vectors import check_clip, spread
 
     pairs = []
     for t in spread(clip.count):
         before, frame = replace(clip, files=clip.files[t - 1 : t + 1]).frames()
         buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
         pairs.append((before, frame, buffers["flow_backward"]))
-    check(pairs, clip.path.name)
+    check_clip(pairs, clip.path.name, trusted=trusted)
 
 
 DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}

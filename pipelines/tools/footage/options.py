@@ -67,6 +67,7 @@ class FileOptions(Options):
     end: str | None = None
     deinterlace: bool | None = None
     fields: str | None = None
+    trust_motion: bool = False
     codec: str | None = None
     crf: int | None = None
     fps: str | None = None

@@ -33,7 +33,7 @@ from pipelines.tools.footage.restorer import Restorer
 
 log = logging.getLogger(__name__)
 
-UNCHANGED_FRAMES = ("codec", "crf", "fps", "no_sound", "report", "exclude")
+UNCHANGED_FRAMES = ("codec", "crf", "fps", "no_sound", "report", "exclude", "trust_motion")
 """The options that do not affect the restored frames, and so are not in the resume key."""
 
 

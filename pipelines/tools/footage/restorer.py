@@ -21,7 +21,7 @@ from pipelines.tools.footage import guidance
 from pipelines.tools.footage.finishing import Finish, tap
 from pipelines.tools.footage.guidance import Clip
 from pipelines.tools.footage.model import Model
-from pipelines.tools.footage.options import Options
+from pipelines.tools.footage.options import FileOptions, Options
 from pipelines.tools.footage.pieces import Divider, Pieces
 
 
@@ -41,7 +41,10 @@ class Restorer:
         )
         self._as_published = options.protocol is not None
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
-        self._guided = guidance.guiding(network, checkpoint, options.prior, model.device)
+        trusts_motion = isinstance(options, FileOptions) and options.trust_motion
+        self._guided = guidance.guiding(
+            network, checkpoint, options.prior, model.device, trust_motion=trusts_motion
+        )
         self._adapted = guidance.adapting(network, checkpoint, options.adapt, model.device)
         self._scales = guidance.scales_of(network, checkpoint)
         self.divider = Divider(model, options)

@@ -53,7 +53,10 @@ def _is_wrong(
     output = root / next(iter(hashes(entry, "outs")), "")
     if stage.kind in ("ingest", "given") and stage.key in loaded.corpora:
         folder = root / HR.at(stage.key) if stage.kind == "ingest" else output
-        return _was_misread(folder, loaded.corpora[stage.key], stage.kind, root)
+        corpus = loaded.corpora[stage.key]
+        if stage.kind == "ingest" and _is_refused_today(folder, corpus, root):
+            return True
+        return _was_misread(folder, corpus, stage.kind, root)
     if stage.kind == "masks":
         return _has_other_weights(output, entry, root)
     if stage.kind == "measure" and stage.keys[0] in loaded.networks_tested:
@@ -61,6 +64,27 @@ def _is_wrong(
     if release is None and stage.kind in ("restore", "score"):
         return _keeps_state(_sources_run_by(stage, root, loaded))
     return False
+
+
+def _is_refused_today(folder: Path, corpus: params.Corpus, root: Path) -> bool:
+    """Whether a store has interlaced videos, or motion vectors that do not fit their frames.
+
+    Up to 0.10, these got at most a warning.
+    """
+    from pipelines.clips import combing, readers  # these import OpenCV
+    from pipelines.priors import motion_vectors
+
+    if not isinstance(corpus, params.Footage | params.Pairs | params.Unpaired | params.Rdg):
+        return False
+    if corpus.kind == "frames" or "://" in corpus.source or not (folder / MANIFEST).is_file():
+        return False
+    if isinstance(corpus, params.Footage) and corpus.excerpts:
+        return False
+    clips = readers.list_clips(corpus, root)
+    if motion_vectors.refusal_of(corpus, clips, readers.list_rendered(corpus, root)):
+        return True
+    stored = Store(folder).clips
+    return any(combing.is_combed(corpus, clip) for clip in clips if clip.name in stored)
 
 
 def _was_misread(folder: Path, corpus: params.Corpus, kind: str, root: Path) -> bool:

@@ -5,9 +5,10 @@ import pytest
 from PIL import Image
 from skimage import data
 
-from pipelines.priors.motion_vectors import check_stores, misfit
-from pipelines.support.errors import VSRError
-from tests.support.moving import store
+from pipelines import params
+from pipelines.clips import readers
+from pipelines.priors.motion_vectors import misfit, refusal_of
+from tests.support.front_door import error
 
 FRAMES = [
     np.array(
@@ -47,20 +48,43 @@ def test_vectors_that_fit_are_not_reported_despite_a_cut_or_noise():
     assert misfit([(before, frame, 0 * FLOW)]) is misfit([]) is None
 
 
-def test_a_corpus_is_checked_in_its_stores(tmp_path):
-    flows = {"right": FLOW, "flipped": -FLOW}
-    frames = store(tmp_path / "lr", {n: ("test", [{"rgb": f} for f in FRAMES]) for n in flows})
-    clips = {name: ("test", [{"flow_backward": flow}] * 5) for name, flow in flows.items()}
-    with pytest.raises(VSRError, match="point forward in time"):
-        check_stores(frames, store(tmp_path / "buffers", clips))
+def render(folder, flow):
+    """Write `FRAMES` with G-buffers that have this `flow_backward`."""
+    folder.mkdir(parents=True)
+    for t, frame in enumerate(FRAMES):
+        Image.fromarray(frame).save(folder / f"{t}.png")
+        buffers = {"depth": FLOW[..., 0], "normals": 0 * frame, "albedo": frame}
+        np.savez(folder / f"{t}.npz", motion=flow * np.float32([1, -1]), **buffers)
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("factors", "trusted", "said"),
+    [
+        ((1, 1), False, None),
+        ((-1, -1), True, "point forward in time"),
+        ((9, 0), False, "`trust_motion: true`"),
+        ((9, 0), True, None),
+    ],
+)
+def test_a_corpus_is_checked_in_its_files(tmp_path, factors, trusted, said):
+    render(tmp_path / "in/first", FLOW)
+    render(tmp_path / "in/second", FLOW * np.float32(factors))
+    corpus = params.Footage(kind="gbuffers", source="in", split="test", trust_motion=trusted)
+    refusal = refusal_of(corpus, readers.list_clips(corpus, tmp_path))
+    assert refusal is None if said is None else said in refusal and "in/second: " in refusal
 
 
 def test_restore_refuses_another_convention(vsr, tmp_path):
-    (source := tmp_path / "in").mkdir()
-    for t, frame in enumerate(FRAMES):
-        Image.fromarray(frame).save(source / f"{t}.png")
-        buffers = {"depth": FLOW[..., 0], "normals": 0 * frame, "motion": FLOW, "albedo": frame}
-        np.savez(source / f"{t}.npz", **buffers)
-    done = vsr("restore", source, tmp_path / "out", "--weights", "rdg_lite")
+    source = render(tmp_path / "in", FLOW * np.float32([1, -1]))
+    done = vsr("restore", source, tmp_path / "out", "--weights", "rdg_lite", "--trust-motion")
     assert done.code == 1 and done.err.count("in: its motion vectors") == 1
     assert "have y down" in done.err and not (tmp_path / "out").exists()
+
+
+@pytest.mark.slow
+def test_restore_takes_vectors_of_no_known_convention_only_on_request(vsr, tmp_path):
+    source = render(tmp_path / "in", FLOW * np.float32([9, 0]))
+    command = "restore", source, tmp_path / "out", "--weights", "rdg_lite"
+    assert "--trust-motion" in error(vsr(*command)) and not (tmp_path / "out").exists()
+    assert vsr(*command, "--trust-motion").code == 0

@@ -15,6 +15,8 @@ from pipelines.restoring.external import checksums
 from pipelines.runtime.dvc import lockfile
 from pipelines.support.disk import digests
 from pipelines.tools.migration import tool_checksums, wrong_results
+from tests.pipelines.clips.test_combing import INTERLACED, tape
+from tests.pipelines.priors.test_motion_vectors import FLOW, render
 
 RELEASED_CHECKSUM = "b5200b41d7e891db51aa81204bc5f031"
 """The MD5 of the `command.json` that release 0.10 wrote for the tool of these tests."""
@@ -88,3 +90,22 @@ def test_exr_frames_are_outdated_if_their_primaries_were_ignored(tmp_path, space
     store(tmp_path, "data/hr/own", "a", frame=as_srgb)
     corpus = params.Footage(kind="frames", source="clips", split="test")
     assert is_outdated(tmp_path, "ingest@own", "data/hr/own", corpus) == ("ap1" in space)
+
+
+@pytest.mark.parametrize(
+    ("kind", "kept", "is_wrong"),
+    [(INTERLACED, None, True), (INTERLACED, True, False), ("progressive", None, False)],
+)
+def test_a_video_is_outdated_if_its_combing_was_stored(tmp_path, kind, kept, is_wrong):
+    tape(tmp_path, kind)
+    store(tmp_path, "data/hr/own", "tape")
+    corpus = params.Footage(kind="videos", source="clips", split="test", keep_fields=kept)
+    assert is_outdated(tmp_path, "ingest@own", "data/hr/own", corpus) == is_wrong
+
+
+@pytest.mark.parametrize("factor", [1, -1])
+def test_a_render_is_outdated_if_its_motion_vectors_do_not_fit(tmp_path, factor):
+    render(tmp_path / "clips/a", factor * FLOW)
+    store(tmp_path, "data/hr/own", "a")
+    corpus = params.Footage(kind="gbuffers", source="clips", split="test")
+    assert is_outdated(tmp_path, "ingest@own", "data/hr/own", corpus) == (factor == -1)

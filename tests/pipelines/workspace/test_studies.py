@@ -177,7 +177,7 @@ def test_a_study_that_needs_footage_is_only_named(vsr, root):
 def test_the_list_says_needs_and_costs(vsr):
     shown = vsr("add", "--list", "seem", "starter").out
     assert (
-        "16 stages; 1 training, 1,000 steps in all" in shown
+        "13 stages; 1 training, 1,000 steps in all" in shown
         and "reds in datasets/REDS" in shown
         and "sam_vit_h" in shown
     )

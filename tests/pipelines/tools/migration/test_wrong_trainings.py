@@ -23,6 +23,7 @@ STREAK = "{op: anisotropic, sigma_x: 4, sigma_y: 1, theta: 0, size: 21, scale: 4
 @pytest.fixture
 def root(tmp_path, monkeypatch):
     monkeypatch.chdir(root := unpack("948ef3a", tmp_path))
+    monkeypatch.setenv("VSR_NETWORKS", str(root / "networks"))  # as the command does
     return root
 
 
@@ -81,4 +82,5 @@ def test_a_network_that_needed_an_attribute(root):
     edit(other / "networks/tiny.py", "0.01 *", "self.gain *")
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(other)
+        patch.setenv("VSR_NETWORKS", str(other / "networks"))
         assert wrong(other) == {"net", "stepped"}

@@ -15,8 +15,8 @@ from pathlib import Path
 from pipelines import params
 from pipelines.own_code import observed
 from pipelines.runtime import experiments
-from pipelines.runtime.dependencies import code_deps, named_files, read_paths
-from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.runtime.dependencies import named_files, read_paths
+from pipelines.runtime.dependencies.imports import PACKAGES, follow
 from pipelines.runtime.git import git
 from pipelines.support import checkout
 from pipelines.support.disk.digests import files_below
@@ -140,8 +140,9 @@ def _sources(place: str, root: Path) -> set[Path]:
         if file := user_code.file_of(place, root):
             sources.update(user_code.Repository(file).files.values())
             if file.parent == root / checkout.NETWORKS:  # it may import others as `models.<name>`
-                imported = code_deps.of_network(file.stem, checkout.CODE, file.parent).values()
-                for each in imported:
+                # Not `of_network`, which needs our `models`: Ray sends that to another folder.
+                imported = follow(f"models.{file.stem}", checkout.CODE, own=file.parent)
+                for each in imported.values():
                     if each.parent == file.parent:
                         sources.update(user_code.neighbours_of(each).files.values())
     return sources

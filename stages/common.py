@@ -77,9 +77,13 @@ class Job:
         by_name = {self.kind.stage(entry.key): entry for entry in entries}
         return params.entry("stage", by_name, self.name)
 
+    def relative_path(self, declared: Located) -> str:
+        """The path of one of its declared inputs or outputs, as dvc.lock has it."""
+        return declared.at(self.entry.key, **self.entry.values)
+
     def path(self, declared: Located) -> Path:
-        """The place of one of its declared inputs or outputs."""
-        return self.root / declared.at(self.entry.key, **self.entry.values)
+        """Like `relative_path`, but beginning with the workspace."""
+        return self.root / self.relative_path(declared)
 
     @property
     def output(self) -> Path:
@@ -214,7 +218,7 @@ def check_data(job: Job, *inputs: Located) -> None:
     Raises:
         VSRError: a file is damaged, and there is no other copy.
     """
-    integrity.check_inputs(ROOT, (each.at(job.entry.key, **job.entry.values) for each in inputs))
+    integrity.check_inputs(ROOT, map(job.relative_path, inputs))
 
 
 def end(stage: lineage.Stage) -> None:

@@ -51,7 +51,8 @@ def _about(job: Job) -> Restored:
     differ, and `reason` then says why. Its `inputs` stay empty, because they are known only once
     the stage has begun.
     """
-    loaded, (name, corpus, degradation) = job.loaded, job.keys
+    loaded = job.loaded
+    name, corpus, degradation = job.keys
     test = loaded.tests.corpora[corpus]
     record = saved_network.read(job.path(TESTED_NETWORK))
     hr, lr = Store(job.path(HR_CLIPS)), Store(job.path(LR_CLIPS))
@@ -131,7 +132,8 @@ def restore_clips(job: Job, about: Restored, stage: Stage, work: Path, out: Path
     from pipelines.restoring.pair_worker import Restore
     from pipelines.runtime import run_stage
 
-    loaded, (method, corpus, _) = job.loaded, job.keys
+    loaded = job.loaded
+    method, corpus, _ = job.keys
     record = saved_network.read(job.path(TESTED_NETWORK))
     checkpoint = job.path(TESTED_NETWORK) / saved_network.WEIGHTS
     lr = Store(job.path(LR_CLIPS))
@@ -153,13 +155,12 @@ def restore_clips(job: Job, about: Restored, stage: Stage, work: Path, out: Path
         folder="restored",
     )
     time_scale = record["time_scale"]
+    announce = partial(_announce, method, checkpoint, passes, lr)
     run_stage.make_store(
         stage,
         clips,
         work=work,
-        announce=partial(_announce, method, checkpoint, passes, lr)
-        if record.get("pretrained")
-        else None,
+        announce=announce if record.get("pretrained") else None,
         about=lambda device: about.model_dump(mode="json") | {"device": device},
         # A network that interpolates adds frames only between the given ones.
         lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},

@@ -33,6 +33,7 @@ def outdate_corrected(
     `recorded` are the entries before the conversion. Those that it left as they are stay current.
     `release` has written them, see `releases.of_lock`.
     """
+    counted_flat_frames = release != "0.10"
     has_flat_frames = cache(partial(_has_flat_frames, root, loaded))
     converted = {name: entry for name, entry in entries.items() if entry != recorded.get(name, {})}
     repeated_footage.convert(converted, root, loaded)
@@ -41,12 +42,10 @@ def outdate_corrected(
         stage = StageName(name)
         if any(dependency.get("md5") == _OUTDATED for dependency in old.get("deps", ())):
             outdate(entry)  # an earlier migration found that, and the stage has not run since
-        elif (
-            stage.kind == "score"
-            and release != "0.10"
-            and has_flat_frames(stage.keys[-2])
-            or trains_differently(root, loaded, name, release)
-        ):
+        elif stage.kind == "score":
+            if counted_flat_frames and has_flat_frames(stage.keys[-2]):
+                outdate(entry)
+        elif trains_differently(root, loaded, name, release):
             outdate(entry)
 
 

@@ -37,7 +37,7 @@ def carry_over(root: Path, before: Entries) -> None:
             for key in _former_keys(root, former, Run.from_entry(before[former])):
                 stage_by_key[key] = name
     _retag_runs(stage_by_key, entries)
-    _relabel_states(root, stage_by_key)
+    _relabel_states(root, stage_by_key, entries)
 
 
 def _former_keys(root: Path, stage: str, run: Run) -> set[str]:
@@ -69,8 +69,7 @@ def _retag_runs(stage_by_key: Mapping[str, str], entries: Entries) -> None:
                 run.tag({tag: run_key(stage, Run.from_entry(entries[stage]))})
 
 
-def _relabel_states(root: Path, stage_by_key: Mapping[str, str]) -> None:
-    entries = lockfile.read(root)
+def _relabel_states(root: Path, stage_by_key: Mapping[str, str], entries: Entries) -> None:
     for folder, label in usable_checkpoints.labelled(root / usable_checkpoints.KEPT):
         if stage := stage_by_key.get(label.run_key):
             relabel(root, folder, Run.from_entry(entries[stage]))

@@ -72,10 +72,11 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
         entries = lock1.convert(entries, _stages(repo), plan.kept)
     names = stage_names.former_names(recorded, loaded)
     former = {name: recorded[names[name]] for name in names}
-    corrections.outdate_corrected(root, loaded, former, entries, releases.of_lock(before))
+    release = releases.of_lock(before)
+    corrections.outdate_corrected(root, loaded, former, entries, release)
     converted = {name: entry for name, entry in entries.items() if entry != former.get(name)}
     tool_checksums.convert(converted, root, loaded)
-    wrong_results.outdate(converted, root, loaded, releases.of_lock(before))
+    wrong_results.outdate(converted, root, loaded, release)
     entries.pop(CODE.name, None)  # it names the earlier release, and runs again below
     unread_priors.convert(entries, root, loaded)
     lockfile.write(root, entries)

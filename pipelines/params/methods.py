@@ -421,9 +421,8 @@ class GivenWeights(Strict):
     """The SHA-256 checksum of the file `weights`, or at least its first 8 digits. A path requires
     it, because it ties every result to the file's content."""
     key: str | None = optional()
-    """The entry of the checkpoint file to load, such as BasicSR's `params_ema`. If the file lacks
-    it, the entry `params` is loaded with a warning. Without `key` and `strict`, averaged (EMA)
-    weights are preferred."""
+    """The entry of the checkpoint file to load, such as BasicSR's `params_ema`. Without `key` and
+    `strict`, averaged (EMA) weights are preferred."""
     strict: bool | None = optional()
     """With `false`, tensors that the file lacks or has in another shape are skipped with a warning.
     By default they are an error."""

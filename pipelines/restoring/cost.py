@@ -64,7 +64,8 @@ def cost(
         report it.
 
     Raises:
-        VSRError: the clip is too short for the network, or its frames are too small.
+        VSRError: the clip is too short for the network, its frames are too small, or a foreign
+            network fails.
     """
     if frames < network.min_frames or min(height, width) < 1:
         raise VSRError(
@@ -106,7 +107,8 @@ def _unused_parameters(
     its layers by the frames, as a mixture of experts does. Then only frozen parameters are returned.
     """
     # BasicVSR++ and its successors test the values of an even clip for being mirrored.
-    frames = network.window or max(SHORT, network.min_frames, network.chunk) | 1
+    shortest = max(SHORT, network.min_frames, network.chunk) | 1
+    frames = network.window or math.ceil(shortest / network.period) * network.period
 
     def unused_on(twin: Network, device: str) -> set[str]:
         clip, inputs = _random_inputs(twin, frames, height, width, size, device)
@@ -128,9 +130,10 @@ def _unused_parameters(
     try:
         return frozen & unused_on(twin, "cuda" if gpu_allowed() else "cpu")
     except Exception as error:  # foreign code raises anything
-        failure = "all parameters of %s are counted, as it fails on a clip of %d frames: %s"
-        log.warning(failure, network.name, frames, foreign.explain(error))
-        return set()
+        raise VSRError(
+            f"{network.name} fails on a clip of {frames} frames, so its parameters cannot be "
+            f"counted: {foreign.explain(error)}; {foreign.remedy_for(error)}."
+        ) from error
 
 
 def _foreign_flops(

@@ -71,15 +71,11 @@ def _entry(path: Path, key: str | None) -> object:
         raise VSRError(str(error)) from error
     if not isinstance(content, Mapping):
         raise VSRError(f"{path} holds no named tensors: remove `key` and `strict`.")
-    if key is not None and key in content:
-        content = content[key]
-    elif PLAIN_KEY in content:
-        if key is not None:
-            log.warning("%s has no %r, so its %r is loaded.", path, key, PLAIN_KEY)
-        content = content[PLAIN_KEY]
-    elif key is not None:
+    if key is None:
+        return content.get(PLAIN_KEY, content)
+    if key not in content:
         raise unknown(f"`key` of {path}", key, map(str, content))
-    return content
+    return content[key]
 
 
 def _candidates(content: object) -> Iterator[Mapping[str, Tensor]]:

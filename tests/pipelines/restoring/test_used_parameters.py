@@ -10,6 +10,7 @@ from models import Network
 from models.common import registry
 from pipelines import networks
 from pipelines.restoring.cost import cost
+from pipelines.support.errors import VSRError
 
 LAYER = 3 * 3 + 3
 """The parameters of each layer below."""
@@ -78,6 +79,16 @@ class Recurrent(Distilled):
         return torch.stack([self.student(frames[0]), *later])
 
 
+class Paired(Routed):
+    """It restores two frames at a time."""
+
+    period = 2
+
+    def restore(self, frames):
+        assert len(frames) == 1 or len(frames) % 2 == 0, "an odd clip"
+        return super().restore(frames)
+
+
 @pytest.mark.parametrize(
     ("network_class", "layers", "left_out"),
     [
@@ -87,6 +98,7 @@ class Recurrent(Distilled):
         (Rewritten, 2, "teacher.0"),
         (Routed, 2, "teacher.0"),
         (Recurrent, 2, "teacher.0"),
+        (Paired, 2, "teacher.0"),
     ],
 )
 def test_parameters(network_class, layers, left_out, monkeypatch, caplog):
@@ -94,3 +106,10 @@ def test_parameters(network_class, layers, left_out, monkeypatch, caplog):
     with caplog.at_level(logging.INFO):
         assert cost(networks.create("mine"), 8, 8, frames=1)["parameters"] == layers * LAYER
     assert caplog.messages[-1].endswith(f"restoring does not use: {left_out}")
+
+
+def test_a_network_that_fails_gets_no_size(monkeypatch):
+    monkeypatch.setitem(registry._IMPORTED, "mine", Paired)
+    monkeypatch.setattr(Paired, "period", 1)
+    with pytest.raises(VSRError, match="fails on a clip of 5 frames.*an odd clip"):
+        cost(networks.create("mine"), 8, 8, frames=1)

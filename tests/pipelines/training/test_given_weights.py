@@ -24,10 +24,15 @@ def load(tmp_path, content, **keys):
     return given_weights.load(entry, tmp_path / "net_g.pth", "realesrgan", OPTIONS).state_dict()
 
 
-@pytest.mark.parametrize(("key", "value"), [("params", 1), ("params_ema", 2), ("other", 1)])
+@pytest.mark.parametrize(("key", "value"), [("params", 1), ("params_ema", 2)])
 def test_the_key_chooses_the_weights(tmp_path, key, value):
     state = load(tmp_path, {"params": filled(1), "params_ema": filled(2)}, key=key)
     assert all(tensor.eq(value).all() for tensor in state.values())
+
+
+def test_no_other_weights_stand_in_for_a_missing_key(tmp_path):
+    with pytest.raises(VSRError, match="`key` of .*net_g.pth.*params_ema.*params"):
+        load(tmp_path, {"params": filled(1)}, key="params_ema")
 
 
 def test_only_loose_loading_skips_tensors_that_do_not_fit(tmp_path):

@@ -137,8 +137,11 @@ class Period(Strict):
 
 
 def keeps_initial_weights(ema: float | None, steps: int) -> bool:
-    """Whether over a quarter of a plain moving average is the initial weights after `steps`."""
-    return ema is not None and ema**steps > 0.25
+    """Whether over 2 % of a plain moving average is the initial weights after `steps`.
+
+    With a smaller share, the average scores within a few hundredths of a dB of the last weights.
+    """
+    return ema is not None and ema**steps > 0.02
 
 
 class Learning(Strict):
@@ -167,8 +170,8 @@ class Learning(Strict):
     ema: Annotated[float, Field(gt=0, lt=1)] | None
     """The decay of an exponential moving average of the weights; null for none. The averaged
     weights are the ones that are validated and saved. If the training is so short that more than
-    a quarter of the average would be initial weights, the decay starts at 0.1 and rises towards
-    `ema`, so that the average spans about the last tenth of the steps."""
+    2 % of the average would be initial weights, the decay starts at 0.1 and rises towards `ema`,
+    so that the average spans about the last tenth of the steps."""
 
     @field_validator("final_rate")
     @classmethod

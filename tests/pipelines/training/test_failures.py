@@ -135,11 +135,12 @@ def test_only_a_failed_training_warns(hr, start, changes, expected):
     assert not expected or re.search(expected, warnings[0]), warnings
 
 
-def test_a_short_training_is_not_lost_in_its_average(hr):
-    def psnr(**changes):
-        return fit(hr, **changes)[1]["selection"]["outcome"]["psnr"]
+@pytest.mark.parametrize("initial_share", [0.98, 0.24, 0.019])
+def test_a_short_training_is_not_lost_in_its_average(hr, initial_share):
+    def psnr(ema):
+        return fit(hr, iterations=20, ema=ema)[1]["selection"]["outcome"]["psnr"]
 
-    assert psnr(ema=0.999) == pytest.approx(psnr(ema=None), abs=0.05)
+    assert psnr(initial_share ** (1 / 20)) > psnr(None) - 0.05
 
 
 def test_a_published_profile_keeps_its_lagging_average(hr):

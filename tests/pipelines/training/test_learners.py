@@ -156,8 +156,9 @@ def test_an_adversarial_step_is_a_generators_then_a_discriminators(tmp_path: Pat
         d.zero_grad()
         ((1 - real).relu().mean() + (1 + fake).relu().mean()).backward()
         d.step()
+        decay = (1 + step) / (10 + step)  # the average of so short a training warms up
         for mine, its in zip(average.parameters(), generator.parameters(), strict=True):
-            mine.data.mul_(0.7).add_(0.3 * its.data)
+            mine.data.mul_(decay).add_((1 - decay) * its.data)
         told = seen[step]
         assert told["loss/near"] == pytest.approx(near.item()) and told[
             "loss/adversarial"

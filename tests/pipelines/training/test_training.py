@@ -19,6 +19,7 @@ from torch._inductor.exc import InductorError, InvalidCxxCompiler
 
 import models
 from models.common.blocks import residual_blocks
+from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
@@ -121,13 +122,19 @@ def test_the_flow_network_is_frozen_then_has_a_lower_rate(hr: Store, lr: Store) 
 
 
 @pytest.mark.parametrize(
-    ("ema", "decays"), [(0.7, [0.7] * 5), (0.8, [1 / 10, 2 / 11, 3 / 12, 4 / 13, 5 / 14])]
+    ("ema", "as_published", "decays"),
+    [
+        (0.4, False, [0.4] * 5),
+        (0.5, False, [1 / 10, 2 / 11, 3 / 12, 4 / 13, 5 / 14]),
+        (0.999, True, [0.999] * 5),  # as BasicSR's `model_ema`
+    ],
 )
 def test_the_average_is_its_recurrence(
-    hr: Store, lr: Store, ema: float, decays: list[float]
+    hr: Store, lr: Store, ema: float, as_published: bool, decays: list[float]
 ) -> None:
-    """After five steps, 17 % of a plain average are initial weights at 0.7, and 33 % at 0.8."""
+    """After five steps, 1 % of a plain average is initial weights at 0.4, and 3 % at 0.5."""
     recipe = training(iterations=5, groups=flow(0, 0.5), ema=ema)
+    params.Profile(training=recipe, as_published=as_published)  # it marks its recipe
     task = small_task(hr, lr, recipe)
     expected = copy.deepcopy(task.network.state_dict())
 

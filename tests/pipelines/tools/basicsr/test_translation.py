@@ -47,6 +47,7 @@ def test_a_training_becomes_a_profile_corpora_an_experiment_and_a_test(imported)
     assert (profile.network.takes, profile.options) == ("clip", {"width": 4})
     assert (training.batch, training.crop, training.clip_length, training.seed) == (6, 8, 3, 7)
     assert (training.rate, training.ema, training.within_shots) == (0.01, None, False)
+    assert profile.as_published and training.as_published
     assert groups(result) == [("*spynet", 0.25, 2)]
     assert training.losses[0].code == "../Mini/basicsr/losses/cubic_loss.py:Cubic"
     assert training.schedule.code == "../Mini/basicsr/models/lr_scheduler.py:MultiStepRestartLR"

@@ -13,6 +13,7 @@ from torch import Tensor
 
 from pipelines import params, weights
 from pipelines.priors.sam_decoder import Decoder
+from pipelines.priors.sam_encoder import Encoder
 from pipelines.support.errors import VSRError
 
 
@@ -37,6 +38,7 @@ def segmenter(
 
     network, processor = _load(model)
     network.to(device)
+    encode = _encoder(network, model)
     side = network.config.prompt_encoder_config.image_size
     cells = (torch.arange(model.points_per_side) + 0.5) / model.points_per_side
     grid = torch.stack(torch.meshgrid(cells, cells, indexing="xy"), -1).reshape(-1, 1, 2)
@@ -71,7 +73,7 @@ def segmenter(
         )
         # With TensorFloat-32 the edges of masks would differ from those computed on a CPU.
         with torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
-            decoder = Decoder(network, pixels.to(device))
+            decoder = Decoder(network, encode(pixels.to(device)))
             points = (grid * torch.tensor([width, height])).split(model.batch)
             masks, scores = map(
                 torch.cat,
@@ -81,6 +83,13 @@ def segmenter(
         return masks[kept].numpy(), scores[kept].numpy()
 
     return segment
+
+
+def _encoder(network: Any, model: params.Sam) -> Callable[[Tensor], list[Tensor]]:
+    """Return a function from frames (N, 3, side, side) to their embeddings, the finest first."""
+    if model.backend == "sam2":
+        return Encoder(network)
+    return lambda pixels: [network.get_image_embeddings(pixels)]
 
 
 def _load(model: params.Sam) -> tuple[Any, Any]:

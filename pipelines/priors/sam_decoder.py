@@ -2,8 +2,8 @@
 
 It uses the layers of transformers' `SamModel` or `Sam2Model` and computes what their forward pass
 does, in another order. A point has a few tokens and the frame thousands of pixels, so attention
-projections are applied to the tokens instead of the pixels. Features stay channels-last, and only
-points with a likely mask are upscaled.
+projections are applied to the tokens instead of the pixels, unless all points share the pixels.
+Features stay channels-last, and only points with a likely mask are upscaled.
 
 Source: Kirillov et al., "Segment Anything", ICCV 2023, App. A, Fig. 14.
 """
@@ -16,6 +16,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from pipelines.priors.products import linear, matmul
+
 if TYPE_CHECKING:
     from transformers import Sam2Model, SamModel
     from transformers.models.sam.modeling_sam import SamAttention
@@ -23,31 +25,30 @@ if TYPE_CHECKING:
 
 
 class Decoder:
-    """Predicts masks for points in one frame, `pixels` (1, 3, side, side).
+    """Predicts masks for points in one frame, given the image encoder's `embeddings` of it.
 
-    Both public methods take points (1, P, 1, 2) as (x, y) in these pixels. They return the logits
-    (K, side / 4, side / 4) of the masks whose predicted IoU is above a threshold, and that IoU (K,)
-    on the CPU.
+    Both public methods take points (1, P, 1, 2) as (x, y) in the encoder's input. They return the
+    logits (K, side / 4, side / 4) of the masks whose predicted IoU is above a threshold, and that
+    IoU (K,) on the CPU.
     """
 
-    def __init__(self, network: SamModel | Sam2Model, pixels: Tensor) -> None:
+    def __init__(self, network: SamModel | Sam2Model, embeddings: list[Tensor]) -> None:
         self._network = network
         self._layers = network.mask_decoder
-        self._embeddings = network.get_image_embeddings(pixels)
-        *finer, coarse = (
-            self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
-        )
+        *finer, coarse = embeddings
+        self._embeddings = embeddings if finer else coarse
         self._size = height, width = coarse.shape[2:]
         self._image = (
             coarse[0].flatten(1).T.contiguous() + network.prompt_encoder.no_mask_embed.weight
         )
         self._positions = network.get_image_wide_positional_embeddings()[0].flatten(1).T
+        self._placed = self._image + self._positions
         self._projected: dict[nn.Linear, Tensor] = {}
+        convs = self._layers.upscale_conv1, self._layers.upscale_conv2
+        self._upscaling = [conv.weight.permute(0, 2, 3, 1).flatten(1) for conv in convs]
         # What is added after each upscaling, in the order of `_upscale`. Only SAM 2 has finer
         # features.
-        self._added = [
-            conv.bias.repeat(4) for conv in (self._layers.upscale_conv1, self._layers.upscale_conv2)
-        ]
+        self._added = [conv.bias.repeat(4) for conv in convs]
         if finer:
             half = finer[1].reshape(-1, height, 2, width, 2).permute(1, 3, 2, 4, 0)
             quarter = finer[0].reshape(-1, height, 2, 2, width, 2, 2).permute(1, 4, 2, 5, 3, 6, 0)
@@ -103,9 +104,14 @@ class Decoder:
         filters = torch.stack(
             [network(tokens[kept_points, index]) for index, network in networks], dim=1
         )
-        logits = (filters @ self._upscale(image.index_select(0, kept_points)).mT).flatten(0, 1)[
-            kept_masks
+        # Point by point, a CPU keeps the upscaled features in its cache.
+        together = 1 if image.is_cpu else len(kept_points)
+        parts = zip(filters.split(together), kept_points.split(together), strict=True)
+        all_logits = [
+            matmul(self._upscale(image.index_select(0, chosen)), part.mT).mT
+            for part, chosen in parts
         ]
+        logits = torch.cat(all_logits).flatten(0, 1)[kept_masks]
         height, width = self._size
         in_rows = logits.view(-1, height, width, 2, 2, 2, 2).permute(0, 1, 3, 5, 2, 4, 6)
         return in_rows.reshape(-1, 4 * height, 4 * width), scores[likely]
@@ -143,11 +149,13 @@ class Decoder:
         weights = self._similarities(
             attention, attention.q_proj(queries), attention.k_proj, image
         ).softmax(3)
-        mixed = (weights.flatten(1, 2) @ image).unflatten(1, weights.shape[1:3])
-        values = torch.einsum(
-            "phtc,hdc->pthd", mixed, attention.v_proj.weight.unflatten(0, (weights.shape[1], -1))
-        )
-        return _output(attention)(values.flatten(2) + attention.v_proj.bias)
+        heads, projection = weights.shape[1], attention.v_proj
+        if image is self._image:
+            values = matmul(weights, self._project(projection, image, heads).mT).transpose(1, 2)
+            return _output(attention)(values.flatten(2))
+        mixed = matmul(weights.flatten(1, 2), image).unflatten(1, weights.shape[1:3])
+        values = torch.einsum("phtc,hdc->pthd", mixed, projection.weight.unflatten(0, (heads, -1)))
+        return _output(attention)(values.flatten(2) + projection.bias)
 
     def _from_tokens(
         self, attention: SamAttention | Sam2Attention, keys: Tensor, values: Tensor, image: Tensor
@@ -164,7 +172,7 @@ class Decoder:
             output.weight.unflatten(1, heads),
         )
         values[:, 0] += output.bias  # the weights of a head add up to 1
-        return weights.flatten(1, 2).mT @ values.flatten(1, 2)
+        return matmul(weights.flatten(1, 2).mT, values.flatten(1, 2))
 
     def _similarities(
         self,
@@ -178,14 +186,22 @@ class Decoder:
         They are the scaled products of the projected tokens (P, T, D) and
         `projection(image + positions)`.
         """
-        heads = attention.num_attention_heads, -1
+        heads = attention.num_attention_heads
+        tokens = tokens.unflatten(2, (heads, -1)).transpose(1, 2) * attention.scaling
+        if image is self._image:
+            return matmul(tokens, self._project(projection, self._placed, heads))
+        filters = torch.einsum(
+            "phtd,hdc->phtc", tokens, projection.weight.unflatten(0, (heads, -1))
+        )
+        of_image = matmul(filters.flatten(1, 2), image.mT).unflatten(1, (heads, -1))
+        return of_image.add_(matmul(tokens, self._project(projection, self._positions, heads)))
+
+    def _project(self, projection: nn.Linear, shared: Tensor, heads: int) -> Tensor:
+        """Project pixels (N, C) that all points share to (heads, D / heads, N), once per layer."""
         if projection not in self._projected:
-            self._projected[projection] = (
-                projection(self._positions).T.unflatten(0, heads).contiguous()
-            )
-        tokens = tokens.unflatten(2, heads).transpose(1, 2) * attention.scaling
-        of_image = (tokens @ projection.weight.unflatten(0, heads)).flatten(1, 2) @ image.mT
-        return (tokens @ self._projected[projection]).add_(of_image.unflatten(1, heads))
+            projected = linear(shared, projection.weight, projection.bias)
+            self._projected[projection] = projected.T.unflatten(0, (heads, -1)).contiguous()
+        return self._projected[projection]
 
     def _upscale(self, image: Tensor) -> Tensor:
         """Upscale image features 4x per side, from (P, N, C) to (P, 16 N, C / 8).
@@ -194,13 +210,10 @@ class Decoder:
         pixels that each makes from one are consecutive in the result.
         """
         layers, norm = self._layers, self._layers.upscale_layer_norm
-        first, second = (
-            conv.weight.permute(0, 2, 3, 1).flatten(1)
-            for conv in (layers.upscale_conv1, layers.upscale_conv2)
-        )
-        x = (image @ first).add_(self._added[0]).view(len(image), -1, len(second))
+        first, second = self._upscaling
+        x = matmul(image, first).add_(self._added[0]).view(len(image), -1, len(second))
         x = layers.activation(F.layer_norm(x, x.shape[2:], norm.weight, norm.bias, norm.eps))
-        return layers.activation((x @ second).add_(self._added[1])).view(
+        return layers.activation(matmul(x, second).add_(self._added[1])).view(
             len(image), -1, second.shape[1] // 4
         )
 

@@ -191,6 +191,9 @@ class Training(Schedule, Losses):
     degradation: Recipe | None = None
     """Degrade HR crops by these steps in every training step, instead of reading LR clips. If the
     bicubic step has a range of scales, one scale is drawn per training step."""
+    drop_frames: bool | None = optional()
+    """Train a network that multiplies the frame rate on stored LR clips that have all frames. It
+    is fed every n-th frame of each sample, where n is its factor."""
     sharpened: bool = False
     """Compute losses against HR after `sharpen`, the first step of the degradation. The
     discriminator still gets the original HR frames."""
@@ -262,10 +265,11 @@ class Training(Schedule, Losses):
     @model_validator(mode="after")
     def _check_meta(self) -> Training:
         others = self.mirror or self.compile or self.adversarial
-        if self.meta and (self.degradation is None or others or self.precision != "float32"):
+        has_tasks = self.degradation is not None or self.drop_frames
+        if self.meta and (not has_tasks or others or self.precision != "float32"):
             raise ValueError(
-                "`meta` needs a `degradation` and float32, and does not work with `mirror`, "
-                "`compile` or an adversarial loss"
+                "`meta` needs float32 and a `degradation` or `drop_frames`, and does not work with "
+                "`mirror`, `compile` or an adversarial loss"
             )
         return self
 
@@ -616,6 +620,9 @@ class Suite(Strict):
     corpora: Names
     degradations: Names
     metrics: Choices
+    any_rate: bool | None = optional()
+    """Also test a network whose frame rate does not fit a degradation. Missing frames are first
+    interpolated along DIS's flow, alike for all methods. Surplus frames are dropped."""
     footage: dict[str, Diagnosed] = {}
     """The diagnosis of each of your own clips, if the suite imitates their degradation. The report
     shows such suites first."""

@@ -280,7 +280,8 @@ def _check_experiment(params: Params, key: str) -> None:
             f"params.yaml: {user}: methods.{experiment.method}.{experiment.profile} has no "
             "`training`: add it, or set `start` to a trained network to use as it is."
         )
-    if profile.adaptation is not None and experiment.degradation != IN_STEP:
+    drops_frames = training is not None and training.drop_frames
+    if profile.adaptation and experiment.degradation != IN_STEP and not drops_frames:
         raise VSRError(
             f"params.yaml: {user}: its profile adapts the network to every clip, which needs the "
             f"code of degradations: set its degradation to {IN_STEP}."

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 
 import cv2
 import numpy as np
@@ -100,12 +101,10 @@ class _Index:
     """
 
     def __init__(self, clips: Sequence[np.ndarray]) -> None:
-        shape = _WHITENING.size, _TABLES * _BITS
-        self._planes = np.random.default_rng(0).standard_normal(shape, np.float32)
         self._vectors = np.concatenate(clips)
         lengths = list(map(len, clips))
         self._clip_of = np.repeat(np.arange(len(clips)), lengths)
-        unique = [np.unique(self._hashes(clip), return_index=True) for clip in clips]
+        unique = [np.unique(buckets(clip), return_index=True) for clip in clips]
         starts = np.cumsum([0, *lengths[:-1]])
         keys = np.concatenate([hashes for hashes, _ in unique])
         rows = [start + first // _TABLES for start, (_, first) in zip(starts, unique, strict=True)]
@@ -118,16 +117,24 @@ class _Index:
 
         A clip's index is thus yielded once for each descriptor that it matches.
         """
-        for vector, hashes in zip(vectors, self._hashes(vectors), strict=True):
+        for vector, hashes in zip(vectors, buckets(vectors), strict=True):
             places = self._keys.searchsorted(hashes)[:, None] + np.arange(_MAX_BUCKET)
             rows = self._rows[places[places < self._keys.searchsorted(hashes, "right")[:, None]]]
             similar = rows[self._vectors[rows] @ vector >= MIN_SIMILARITY]
             yield from set(self._clip_of[similar].tolist())
 
-    def _hashes(self, vectors: np.ndarray) -> np.ndarray:
-        """Return each descriptor's bucket in each table, (T, tables).
 
-        No two tables share a bucket number, so one sorted array can hold them all.
-        """
-        bits = (vectors @ self._planes > 0).reshape(-1, _TABLES, _BITS)
-        return bits @ (1 << np.arange(_BITS)) + (np.arange(_TABLES) << _BITS)
+def buckets(vectors: np.ndarray, tables: int = _TABLES, bits: int = _BITS) -> np.ndarray:
+    """Return each descriptor's bucket in each of so many hash tables, (T, tables).
+
+    A table has `2 ** bits` buckets. No two tables share a bucket number, so one sorted array can
+    hold them all.
+    """
+    sides = (vectors @ _planes(tables * bits) > 0).reshape(-1, tables, bits)
+    return np.asarray(sides @ (1 << np.arange(bits)) + (np.arange(tables) << bits))
+
+
+@cache
+def _planes(count: int) -> np.ndarray:
+    """The normals of random hyperplanes, (144, count), which are the same in every run."""
+    return np.random.default_rng(0).standard_normal((DESCRIPTOR, count), np.float32)

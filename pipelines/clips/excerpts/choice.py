@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import groupby, islice
 from typing import cast
 
 import numpy as np
 
 from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.excerpts import shots
+from pipelines.clips.excerpts.neighbours import Neighbours
 from pipelines.clips.excerpts.record import Chosen, Dropped, Position, Reason, span
 from pipelines.clips.excerpts.shots import Label
 from pipelines.clips.excerpts.survey import Survey
@@ -125,27 +126,42 @@ def _repeated(candidates: Sequence[_Candidate], surveys: Sequence[Survey]) -> np
     Both its first and its last frame must have a copy. A fixed camera makes many similar frames, so
     a copy must also be closer than the candidate's own motion.
     """
-    ends = np.zeros((len(candidates), 2, DESCRIPTOR), np.float32)
-    for row, candidate in enumerate(candidates):
-        survey = surveys[candidate.video]
-        for column, frame in enumerate((candidate.frames[0], candidate.frames[-1])):
-            ends[row, column] = survey.descriptor(frame)
-        survey.release()
-    videos = np.array([candidate.video for candidate in candidates])
-    shot_starts = np.array([candidate.shot_start for candidate in candidates])
-    similarity = np.zeros((len(candidates), 2), np.float32)
+    ends = np.concatenate(
+        [
+            _ends(list(of_video), surveys[video])
+            for video, of_video in groupby(candidates, lambda candidate: candidate.video)
+        ]
+    )
+    # These have two rows for each candidate, one for each of its ends.
+    sought = ends.reshape(-1, DESCRIPTOR)
+    videos = np.repeat([candidate.video for candidate in candidates], 2)
+    shot_starts = np.repeat([candidate.shot_start for candidate in candidates], 2)
+    similarity = np.zeros(len(sought), np.float32)
+    neighbours = Neighbours(sought)
     for number, survey in enumerate(surveys[: videos[-1] + 1]):
-        rows = slice(int(videos.searchsorted(number)), None)  # candidates are in order of videos
-        limits = np.where(videos[rows] == number, shot_starts[rows], survey.frames)
         for first, descriptors in survey.descriptors():
-            is_earlier = first + np.arange(len(descriptors)) < limits[:, None, None]
-            best = (ends[rows] @ descriptors.T).max(-1, where=is_earlier, initial=0)
+            rows = neighbours.of(descriptors)
+            rows = rows[videos[rows] >= number]
+            limits = np.where(videos[rows] == number, shot_starts[rows], survey.frames)
+            is_earlier = first + np.arange(len(descriptors)) < limits[:, None]
+            best = (sought[rows] @ descriptors.T).max(-1, where=is_earlier, initial=0)
             similarity[rows] = np.maximum(similarity[rows], best)
         survey.release()
     # Between unit vectors, the squared distance is 2 - 2 * their similarity.
     own_motion = 1 - (ends[:, 0] * ends[:, 1]).sum(-1)
-    worse = similarity.min(-1)
+    worse = similarity.reshape(-1, 2).min(-1)
     return np.asarray((worse >= MIN_SIMILARITY) & (1 - worse < _CLOSER**2 * own_motion))
+
+
+def _ends(candidates: Sequence[_Candidate], survey: Survey) -> np.ndarray:
+    """The descriptors of the first and the last frame of one video's candidates, (N, 2, 144)."""
+    ends = np.zeros((len(candidates), 2, DESCRIPTOR), np.float32)
+    # In the order of the frames, each piece of the survey is loaded once.
+    for row in np.argsort([candidate.frames[0] for candidate in candidates]):
+        frames = candidates[row].frames
+        ends[row] = survey.descriptor(frames[0]), survey.descriptor(frames[-1])
+    survey.release()
+    return ends
 
 
 def _record(clip: SourceClip, survey: Survey, found: shots.Shots, starts: list[int]) -> Chosen:

@@ -1,0 +1,84 @@
+"""How the time to choose excerpts grows with the number of videos, with `per_video: 100`.
+
+    python -m benchmarks.growth [--videos 10] [--frames 600]
+
+It makes videos of drifting random textures, and takes the CPU time for each tenth and for all.
+Decoding is timed apart from the choice, whose search for repeats is the part that compares videos.
+"""
+
+from __future__ import annotations
+
+import argparse
+import tempfile
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import av
+import cv2
+import numpy as np
+
+from pipelines.clips.corpora.source_clips import SourceClip, Video
+from pipelines.clips.excerpts import choice, survey
+from pipelines.clips.places import Folder
+from pipelines.params import Excerpts
+
+SETTINGS = Excerpts(frames=5, per_video=100)
+SIDE = 64
+
+
+def write_video(path: Path, frames: int, seed: int) -> None:
+    """Write one shot that pans over a texture of its own."""
+    random, width = np.random.default_rng(seed), SIDE + 2 * frames
+    texture = np.full((SIDE, width, 3), 128.0)
+    for cell, contrast in (16, 40), (4, 14), (1, 6):
+        noise = random.normal(size=(SIDE // cell, width // cell, 3))
+        texture += contrast * cv2.resize(noise, (width, SIDE), interpolation=cv2.INTER_CUBIC)
+    scene = texture.clip(30, 240).astype(np.uint8)
+    with av.open(path, "w") as file:
+        stream = file.add_stream("libx264", 25, options={"crf": "14", "preset": "ultrafast"})
+        stream.height = stream.width = SIDE
+        for left in range(0, 2 * frames, 2):
+            view = scene[:, left : left + SIDE].copy()
+            file.mux(stream.encode(av.VideoFrame.from_ndarray(view, format="rgb24")))
+        file.mux(stream.encode())
+
+
+def seconds(paths: Sequence[Path]) -> tuple[float, float]:
+    """The CPU seconds to decode and measure some videos, and those to choose their excerpts."""
+    start, videos = time.process_time(), []
+    for path in paths:
+        location = Video(Folder(path.parent), path.name)
+        (outline,) = survey.outline(location)
+        pieces = [next(survey.Surveyor()((location, each))) for each in outline.stretches]
+        clip = SourceClip(path.stem, "train", path.name, None, location)
+        videos.append((clip, survey.Survey(outline, pieces.__getitem__)))
+    decoded = time.process_time()
+    choice.choose(videos, SETTINGS)
+    return decoded - start, time.process_time() - decoded
+
+
+def main(videos: int, frames: int) -> None:
+    """Print the times for `videos` videos and for ten times as many, and their ratios."""
+    with tempfile.TemporaryDirectory() as folder:
+        paths = [Path(folder, f"{seed}.mp4") for seed in range(10 * videos)]
+        for seed, path in enumerate(paths):
+            write_video(path, frames, seed)
+        tenths = [paths[start : start + videos] for start in range(0, len(paths), videos)]
+        # All videos are timed between the tenths, so that a drifting load affects both alike.
+        before = [seconds(tenth) for tenth in tenths[:5]]
+        many = seconds(paths)
+        after = [seconds(tenth) for tenth in tenths[5:]]
+    few = np.mean([*before, *after], axis=0)
+    for count, (decoding, choosing) in (videos, few), (len(paths), many):
+        print(f"{count} videos: decoding {decoding:.2f} s, choosing {choosing:.2f} s")
+    print(f"both: {sum(many) / sum(few):.1f} times; choosing alone: {many[1] / few[1]:.1f} times")
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
+    parser.add_argument("--videos", type=int, default=10)
+    parser.add_argument("--frames", type=int, default=600)
+    main(**vars(parser.parse_args()))

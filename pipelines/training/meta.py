@@ -20,6 +20,7 @@ from pipelines.degradations.draw import hr_frames_needed
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.batch import Batch
+from pipelines.training.batches.dropped_frames import frames_to_feed
 from pipelines.training.batches.samplers import Source
 from pipelines.training.objectives.objective import RESTORED, float_outputs
 from pipelines.training.restoration import Restoration
@@ -31,8 +32,8 @@ class MetaTransfer(Restoration):
     """Trains a network to adapt well: losses use weights that were first adapted to the LR clip.
 
     Args:
-        network, training, source: as `Restoration`, with `meta` in the recipe and a `MetaTasks`
-            source.
+        network, training, source: as `Restoration`, with `meta` in the recipe and a source
+            that returns a `task_batch`.
 
     Raises:
         VSRError: as `Restoration`, or the LR clips have too few frames to adapt to.
@@ -41,6 +42,8 @@ class MetaTransfer(Restoration):
     def __init__(self, network: Network, training: Training, source: Source) -> None:
         super().__init__(network, training, source)
         needed = hr_frames_needed(training.degradation or [], network.min_frames)
+        if training.drop_frames:
+            needed = frames_to_feed(network, training, network.output_frames(network.min_frames))
         if training.clip_length < needed:
             raise VSRError(
                 "meta-learning drops frames of the LR clips a second time, and the network needs "
@@ -68,7 +71,7 @@ class MetaTransfer(Restoration):
     def adapted(self, learn: Learn, task: Batch) -> Weights:
         """Adapt the weights to one task by the inner loop's gradient descent (Eqs. 5, 6).
 
-        A task is one sample of `MetaTasks.batch`. The network itself is not changed. The result has
+        A task is one sample of a `task_batch`. The network itself is not changed. The result has
         the adapted weights by their names in `learn`, for `functional_call`.
         """
         meta = self.training.meta

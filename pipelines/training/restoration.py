@@ -26,6 +26,7 @@ from pipelines.support.errors import VSRError
 from pipelines.training import validation
 from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.captions import Captions
+from pipelines.training.batches.dropped_frames import fed_frames, frames_to_feed
 from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
@@ -317,10 +318,10 @@ def _check(network: Network, training: Training, source: Source) -> None:
             "the discriminator takes clips, but the network restores a single frame of each "
             "window: set the discriminator's `takes` to frame."
         )
-    if length * (2 if training.mirror else 1) < network.min_frames:
+    if fed_frames(network, training) * (2 if training.mirror else 1) < network.min_frames:
+        needed = frames_to_feed(network, training, network.min_frames)
         raise VSRError(
-            f"the network needs at least {network.min_frames} frames: raise `clip_length` from "
-            f"{length}."
+            f"the network needs at least {needed} frames: raise `clip_length` from {length}."
         )
     if not network.any_scale and source.scale != network.scale:
         clip_scale = (
@@ -347,7 +348,7 @@ def _check(network: Network, training: Training, source: Source) -> None:
         raise VSRError(
             f"the network multiplies the frame rate by {network.time_scale} and the LR clips keep "
             f"{kept}: train it on a degradation with a temporal step of factor "
-            f"{network.time_scale}."
+            f"{network.time_scale}, or set `drop_frames` on one that keeps all frames."
         )
 
 
@@ -360,6 +361,7 @@ def _long_enough(
         VSRError: `validate_on` has too few frames, or no validation clip is long enough.
     """
     needed = max(network.window or 1, -(-network.min_frames // (2 if training.mirror else 1)))
+    needed = frames_to_feed(network, training, needed)
     if training.validated_frames < needed:
         raise VSRError(
             f"the network needs at least {needed} frames: raise `frames` of `validate_on` from "

@@ -17,6 +17,7 @@ from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.batches.clip_sets import Cuts
+from pipelines.training.batches.dropped_frames import as_fed
 from pipelines.training.batches.latents import LATENTS, WithLatents
 from pipelines.training.batches.samplers import source
 from pipelines.training.meta import MetaTransfer
@@ -79,6 +80,7 @@ def restoration_task(
         )
     else:
         clips = source(training, hr_clips, lr_clips, stores, cuts)
+        clips = as_fed(clips, created, training)
         task = (MetaTransfer if training.meta else Restoration)(created, training, clips)
     task.notes += notes
     return task

@@ -72,6 +72,9 @@ _OF_ADAPTATION = ("recipes", "noise", "steps.anisotropic", "steps.bicubic")
 """The modules of `DEGRADATIONS` that adaptation uses. With the kernel `oracle` it also repeats a
 step of the LR clips, on which restoring depends anyway."""
 
+_OF_INNER_TASKS = ("anisotropic", "bicubic", "blur", "gaussian", "resize")
+"""The steps that meta-learning repeats on stored LR clips, see `inner_tasks.REPEATED_STEPS`."""
+
 
 def modules_of_recipe(steps: Iterable[Step]) -> frozenset[str]:
     """The modules of a recipe's degradation steps, which `follow` misses as they load by name."""
@@ -92,6 +95,9 @@ def modules_of_profile(profile: Profile) -> frozenset[str]:
     modules = {f"{DEGRADATIONS}.{name}" for name in _OF_ADAPTATION if profile.adaptation}
     if profile.training and profile.training.degradation:
         modules |= {f"{DEGRADATIONS}.recipes", *modules_of_recipe(profile.training.degradation)}
+    if profile.training and profile.training.meta and profile.training.drop_frames:
+        modules.add(f"{DEGRADATIONS}.recipes")
+        modules |= {f"{DEGRADATIONS}.steps.{op}" for op in _OF_INNER_TASKS}
     if profile.training and profile.training.validated_metric:
         modules.add(_BY_METRIC)
     return frozenset(modules)

@@ -7,6 +7,8 @@ Read `samplers.py` first: a `Source` gives the batch of a step.
   that a flip must keep.
 - `crops.py` cuts the crops from the stores that `pair_checks.py` has checked. `flow_crops.py` does
   so for flow networks. `latents.py` adds the stored latents of diffusion.
+- `dropped_frames.py` feeds every n-th frame of any source to a network that multiplies the frame
+  rate. `inner_tasks.py` degrades its stored crops once more, for meta-learning.
 - `batch.py` stacks samples into a `Batch`.
 - `augmentation.py` applies a user's augmentations, with `warping.py` for priors. `processes.py`
   runs such code beside the training.

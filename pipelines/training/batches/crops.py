@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 import numpy as np
 import torch
@@ -15,7 +16,7 @@ from torch import Tensor
 
 from pipelines.clips import fit
 from pipelines.clips.levels import to_planes, to_tensor
-from pipelines.clips.store import Store
+from pipelines.clips.store import Clip, Store
 from pipelines.params.augmentation import ALL_FLIPS, Flip
 from pipelines.priors import kinds
 from pipelines.priors.kinds import Kind
@@ -37,6 +38,15 @@ from pipelines.training.batches.windows import (
     WindowSampler,
     generator,
 )
+
+
+@dataclass(frozen=True)
+class Origin:
+    """Where a sample comes from: its LR clip, the frames of that clip in its order, and its flips."""
+
+    clip: Clip
+    frames: range
+    orientation: Orientation
 
 
 class PairCrops:
@@ -142,6 +152,12 @@ class PairCrops:
         """Return the name of the clip that sample `index` of `step` is cropped from."""
         return self._sampler.draw(generator(self._seed, step, index), self._crop).clip
 
+    def origin_of(self, step: int, index: int) -> Origin:
+        """Return the clip, the frames and the orientation of sample `index` of `step`."""
+        window, orientation, _, backwards = self._draw(step, index)
+        frames = window.frames[::-1] if backwards else window.frames
+        return Origin(self._lr.clip(window.clip), frames, orientation)
+
     def sample(self, step: int, index: int) -> Batch:
         """Return sample `index` of the global batch of `step`: a random LR/HR crop with priors.
 
@@ -156,10 +172,7 @@ class PairCrops:
 
         These are smaller to copy to a GPU. `prefetch.send` converts them to float32 there.
         """
-        rng = generator(self._seed, step, index)
-        window = self._sampler.draw(rng, self._crop).on_grid(self.stride)
-        window, orientation, shift = self._registered(window, Orientation.draw(rng, self._flips))
-        backwards = self._reverse and rng.integers(0, 2)
+        window, orientation, shift, backwards = self._draw(step, index)
         hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)[:: window.frames.step]
         clips = {
             "lr": window.read(self._lr),
@@ -174,6 +187,13 @@ class PairCrops:
                 planes = _reversed_prior(self._kinds[name], planes)
             sample[name] = _compact_prior(orientation.turn_prior(self._kinds[name], planes))
         return sample
+
+    def _draw(self, step: int, index: int) -> tuple[Window, Orientation, tuple[int, int], bool]:
+        """Draw a sample: the results of `_registered`, and whether it is played backwards."""
+        rng = generator(self._seed, step, index)
+        window = self._sampler.draw(rng, self._crop).on_grid(self.stride)
+        window, orientation, shift = self._registered(window, Orientation.draw(rng, self._flips))
+        return window, orientation, shift, bool(self._reverse and rng.integers(0, 2))
 
     def _registered(
         self, window: Window, drawn: Orientation

@@ -36,7 +36,7 @@ from pipelines.training import validation
 from pipelines.training.batches.augmentation import Augmentations
 from pipelines.training.batches.batch import CPU, Batch, as_tensor, stack
 from pipelines.training.batches.clip_sets import Cuts
-from pipelines.training.batches.crops import HRCrops, PairCrops, to_tensor
+from pipelines.training.batches.crops import HRCrops, Origin, PairCrops, to_tensor
 from pipelines.training.batches.pair_checks import check_prior, common_scale
 from pipelines.training.batches.prefetch import send, to_device
 from pipelines.training.batches.processes import SampleProcesses
@@ -77,7 +77,7 @@ class Source(Protocol):
             `lr` (N, T, 3, h, w) and `hr` (N, time_scale (T - 1) + 1, 3, H, W), float32 RGB in
             [0, 1]; the priors (N, T, C, h, w) by name; `sharpened`, shaped like `hr`, if the
             recipe's losses compare with sharpened HR frames; `between`, the LR frames before every
-            `time_scale`-th was selected, if the degradation in the step drops frames. With
+            `time_scale`-th was selected, if frames are dropped in the training step. With
             `mirror`, clips are followed by their reverse, (N, 2T, ...).
         """
         ...
@@ -160,6 +160,9 @@ class Stored:
 
     def clip_of(self, step: int, index: int) -> str:
         return self._crops.clip_of(step, index)
+
+    def origin_of(self, step: int, index: int) -> Origin:
+        return self._crops.origin_of(step, index)
 
     def _augment(self, crop: Batch, step: int, index: int) -> tuple[Batch, None]:
         seed = _augmentation_seed(self._training, step, index)
@@ -446,44 +449,60 @@ class MetaTasks(Degraded):
         training, hr, cuts: as `Degraded`.
 
     Raises:
-        VSRError: as `Degraded`, or the degradation has no single integer scale that divides the LR
-            crops.
+        VSRError: as `Degraded` and `check_meta_crop`.
     """
 
     def __init__(self, training: Training, hr: Store, cuts: Cuts | None = None) -> None:
         super().__init__(training, hr, cuts)
-        if (
-            self.scale is None
-            or self.scale != round(self.scale)
-            or training.crop % round(self.scale)
-        ):
-            raise VSRError(
-                f"meta-learning downscales LR crops of `crop` {training.crop} a second time: set "
-                "`crop` to a multiple of the scale of the `degradation`, which must be a single "
-                "integer."
-            )
+        check_meta_crop(training, self.scale)
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        """Return the samples of `Degraded`, each with the tensors for the inner loop.
-
-        Returns:
-            The keys of `Degraded` and, for each sample, `inner`, the LR clip downscaled again by
-            the same kernel, all frames (t, 3, h / scale, w / scale); `inner_lr`, the frames of
-            `inner` that the same temporal step keeps; `inner_first`, one number on the CPU, the
-            index in `inner` of the first of these. Samples keep different numbers of frames, so
-            they are not stacked: each key is prefixed with the position of its sample and a dot, as
-            in `0.inner`.
-        """
-        batch: Batch = {}
-        for place, (sample, drawn) in enumerate(self._compacts(step, indices, device)):
+        """Return the samples of `Degraded`, with the tensors for the inner loop; see `task_batch`."""
+        tasks = []
+        for sample, drawn in self._compacts(step, indices, device):
             clip = sample["lr"]
             inner = _levels(recipes.spatial_steps(drawn, (clip.shape[-2], clip.shape[-1])), clip)
             side = inner.shape[-2], inner.shape[-1]
             inner_lr = _levels(recipes.temporal_steps(drawn, side), inner)
             sample = send(sample | {"inner": inner, "inner_lr": inner_lr}, device)
-            sample["inner_first"] = torch.tensor([drawn["time"]["first"]])
-            batch |= {f"{place}.{name}": value for name, value in sample.items()}
-        return batch
+            tasks.append((sample, drawn["time"]["first"]))
+        return task_batch(tasks)
+
+
+def check_meta_crop(training: Training, scale: float | None) -> int:
+    """Check that a recipe's LR crops can be downscaled a second time, and return the scale.
+
+    Raises:
+        VSRError: the clips have no single integer scale that divides the LR crops.
+    """
+    if scale is None or scale != round(scale) or training.crop % round(scale):
+        raise VSRError(
+            f"meta-learning downscales LR crops of `crop` {training.crop} a second time: set "
+            "`crop` to a multiple of the scale of the `degradation`, which must be a single "
+            "integer."
+        )
+    return round(scale)
+
+
+def task_batch(tasks: Iterable[tuple[Batch, int]]) -> Batch:
+    """Join the tasks of a step of meta-learning.
+
+    Args:
+        tasks: pairs of a sample and a number. Besides the keys of a `Source`, the sample has
+            `inner`, its LR clip downscaled again by the same kernel (t, 3, h / scale, w / scale),
+            and `inner_lr`, the frames of `inner` that are left when frames are dropped again. The
+            number is the index in `inner` of the first of these.
+
+    Returns:
+        The keys of each sample, and its number as `inner_first`, on the CPU. Samples keep different
+        numbers of frames, so they are not stacked: each key is prefixed with the position of its
+        sample and a dot, as in `0.inner`.
+    """
+    batch: Batch = {}
+    for place, (sample, first) in enumerate(tasks):
+        batch |= {f"{place}.{name}": value for name, value in sample.items()}
+        batch[f"{place}.inner_first"] = torch.tensor([first])
+    return batch
 
 
 def source(

@@ -31,6 +31,7 @@ from pipelines.priors import kinds
 from pipelines.restoring.meta_counters import Allocations
 from pipelines.support.patching import replaced
 from pipelines.training.batches.batch import Batch
+from pipelines.training.batches.dropped_frames import fed_frames
 from pipelines.training.batches.latents import LATENTS, TwoStages
 from pipelines.training.batches.samplers import SHARPENED, View
 from pipelines.training.learners import Learner
@@ -179,7 +180,7 @@ class Shapes:
         self.time_scale = network.time_scale
         self.scale: float | None = network.scale
         crop = training.crop
-        frames = training.clip_length * (1 + training.mirror)
+        frames = fed_frames(network, training) * (1 + training.mirror)
         if training.scales:
             # An any-scale head computes less if the LR and HR sides have a common divisor. Few
             # drawn scales give one, so subtract a pixel to get the usual, costlier case.
@@ -197,7 +198,7 @@ class Shapes:
         }
         if training.sharpened:
             self._shapes[SHARPENED] = self._shapes["hr"]
-        if training.degradation and self.time_scale > 1:
+        if training.drop_frames or (training.degradation and self.time_scale > 1):
             self._shapes["between"] = hr_frames, 3, crop, crop
         if isinstance(network, TwoStages) and network.stage == "decoder":
             cells = -(-side // network.reduction)

@@ -304,14 +304,14 @@ class RDG(OnlineNetwork):
         variant: "release" or "paper".
         base: "none" as published, or how the LR frames are upsampled before the output is added:
             "bilinear" or "bicubic".
-        surfaces: whether it sees depth, normals and albedo. If not, they are replaced by zeros, as
-            a control that keeps the layers and the motion vectors.
+        surfaces: whether it sees depth, normals and albedo. If not, its layers get zeros in their
+            place, and its only prior is `motion`. A flow model can compute that for ordinary video.
 
     Raises:
         ValueError: an option has an invalid value.
     """
 
-    priors = tuple(CHANNELS)
+    priors: tuple[str, ...] = tuple(CHANNELS)
     scale = 4
 
     def __init__(
@@ -333,6 +333,8 @@ class RDG(OnlineNetwork):
         one, two, three = channels, 2 * channels, 3 * channels
         self.variant = variant
         self.surfaces = surfaces
+        if not surfaces:
+            self.priors = ("motion",)
         self.upsample_base = optional_base_upsampler(self.name, base)
         self.first_conv = nn.Conv2d(3, one, 3, padding=1)
         self.encoders = nn.ModuleList(
@@ -373,7 +375,8 @@ class RDG(OnlineNetwork):
             motion: (N, T, 2, H, W), motion vectors to the previous frame, (right, down) in pixels.
             normalised_depth: (N, T, 1, H, W) in [0, 1].
             normals: (N, T, 3, H, W), unit vectors.
-            normalised_albedo: (N, T, 3, H, W) in [0, 1].
+            normalised_albedo: (N, T, 3, H, W) in [0, 1]. Without the option `surfaces`, the last
+                three are ignored.
 
         Returns:
             (N, T, 3, 4H, 4W), not clamped.
@@ -385,8 +388,8 @@ class RDG(OnlineNetwork):
             zip(CHANNELS, (motion, normalised_depth, normals, normalised_albedo), strict=True)
         )
         priors = {
-            name: check_prior(self.name, name, clip, buffer, CHANNELS[name])
-            for name, buffer in buffers.items()
+            name: check_prior(self.name, name, clip, buffers[name], CHANNELS[name])
+            for name in self.priors
         }
         return self.unroll(clip, None, **priors)[0]
 
@@ -396,19 +399,22 @@ class RDG(OnlineNetwork):
         state: State | None,
         *,
         motion: Tensor,
-        normalised_depth: Tensor,
-        normals: Tensor,
-        normalised_albedo: Tensor,
+        normalised_depth: Tensor | None = None,
+        normals: Tensor | None = None,
+        normalised_albedo: Tensor | None = None,
     ) -> tuple[Tensor, State]:
         """See `OnlineNetwork`. The priors are those of `forward`."""
         height, width = frame.shape[-2:]
-        buffers = frame, motion, normalised_depth, (normals + 1) / 2, normalised_albedo
-        x, motion, depth, normals, albedo = (
-            F.pad(part, (0, -width % MULTIPLE, 0, -height % MULTIPLE)) for part in buffers
-        )
-        guide = torch.cat([normals, albedo], dim=1)
         if not self.surfaces:
-            guide, depth = torch.zeros_like(guide), torch.zeros_like(depth)
+            depth = torch.zeros_like(frame[:, :1])
+            guide = depth.expand(-1, GUIDE_CHANNELS, -1, -1)
+        elif normalised_depth is None or normals is None or normalised_albedo is None:
+            raise TypeError(f"{self.name} needs {' and '.join(self.priors)}: pass them by keyword.")
+        else:
+            depth = normalised_depth
+            guide = torch.cat([(normals + 1) / 2, normalised_albedo], dim=1)
+        padding = (0, -width % MULTIPLE, 0, -height % MULTIPLE)
+        x, motion, depth, guide = (F.pad(part, padding) for part in (frame, motion, depth, guide))
         *hidden, previous_motion = state or (None, None, None, motion)
         flow = motion if self.variant == "paper" else previous_motion
         assert flow is not None

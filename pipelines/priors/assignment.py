@@ -10,7 +10,8 @@ from pipelines.support import layout
 from pipelines.support.errors import VSRError
 
 _OF_FLOW = {"flow", "occlusion", "motion"}
-_OF_RENDERER = {*_OF_FLOW, "depth", "normals", "albedo", "normalised_depth", "normalised_albedo"}
+_SURFACES = {"depth", "normals", "albedo", "normalised_depth", "normalised_albedo"}
+_OF_RENDERER = _OF_FLOW | _SURFACES
 """The names in `kinds.KINDS` that a flow model and a renderer give. That module imports torch."""
 
 
@@ -62,12 +63,21 @@ def assign(
         if not filled:
             raise VSRError(_why_unread(loaded, name, network, keywords))
         assigned |= dict.fromkeys(filled, name)
-    if lacking := " and ".join(keyword for keyword in keywords if keyword not in assigned):
-        advice = "add a model that computes it to `prior`, as in `prior: [sam, raft]`"
-        if not priors:
-            advice = "set `prior` to a model that computes it"
-        raise VSRError(f"{network} takes {lacking}: {advice}.")
+    if lacking := [keyword for keyword in keywords if keyword not in assigned]:
+        raise VSRError(f"{network} takes {' and '.join(lacking)}: {_advice(lacking, priors)}.")
     return {keyword: assigned[keyword] for keyword in keywords}
+
+
+def _advice(lacking: Sequence[str], priors: Sequence[str]) -> str:
+    """Say how to fill the keywords that none of a method's `priors` fills."""
+    if _SURFACES.intersection(lacking):
+        return (
+            f"use a corpus with G-buffers and `prior: {RENDERED}`, or on ordinary video use RDG "
+            "with the option `surfaces: false` and a flow model as its `prior`"
+        )
+    if priors:
+        return "add a model that computes it to `prior`, as in `prior: [sam, raft]`"
+    return "set `prior` to a model that computes it"
 
 
 def _keywords_filled(loaded: Params, name: str, free: list[str]) -> list[str]:

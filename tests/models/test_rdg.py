@@ -427,8 +427,12 @@ def test_impossible_options(options: dict[str, object], message: str) -> None:
 
 def test_without_surfaces_only_motion_matters() -> None:
     network = small(surfaces=False)
-    inputs, others = example(network), example(network, seed=2)
-    assert network.state_dict().keys() == small().state_dict().keys()
-    for index, name in enumerate(network.priors, 1):
-        changed = [*inputs[:index], others[index], *inputs[index + 1 :]]
-        assert torch.equal(run(network, inputs), run(network, changed)) == (name != "motion")
+    assert network.priors == ("motion",)
+    clip, motion = example(network)
+    restored = run(network, [clip, motion])
+    assert not torch.equal(restored, run(network, [clip, example(network, seed=2)[1]]))
+    guided = small()
+    guided.load_state_dict(network.state_dict())
+    black = torch.zeros_like(clip)
+    normals = black - 1  # the network maps normals from [-1, 1] to [0, 1]
+    assert torch.equal(restored, run(guided, [clip, motion, black[:, :, :1], normals, black]))

@@ -111,16 +111,19 @@ def guiding(
     published = registered(network, weights)
     if published and published.file in _INEFFECTIVE_PRIORS:
         log.info(_INEFFECTIVE_PRIORS[published.file])
+    trained = _trained_priors(weights)
     if name is None:
-        if "motion" in network.priors:
-            return partial(_with_gbuffers, network, trust_motion, set())
         if published and published.prior:
             schema = TypeAdapter[computed.Model](params.MaskModel | params.FlowModel)
             model = schema.validate_python(published.prior)
             return _in_turn([_computing(network, network.priors, "its prior", model, device)])
+        was_computed = any(each["kind"] not in (params.RENDERED, params.GIVEN) for each in trained)
+        if "motion" in network.priors and not was_computed:
+            return partial(_with_gbuffers, network, trust_motion, set())
     config = params.load()
-    usable_priors = config.priors_of(network.priors)
-    trained = _trained_priors(weights)
+    # A flow model can replace a renderer only if motion vectors are all that the network takes.
+    only_motion = tuple(network.priors) == ("motion",)
+    usable_priors = config.priors_of(["flow"] if only_motion else network.priors)
     names = prior_names(weights, name)
     kinds = " and ".join(network.priors)
     for prior in trained:

@@ -27,6 +27,7 @@ def loaded():
         (["raft"], {"flow": "raft", "occlusion": "raft"}),
         (["raft", "sam_tiny"], {"masks": "sam_tiny", "flow": "raft"}),
         (["rendered", "motion"], {"depth": "rendered", "flow": "motion"}),
+        (["raft"], {"motion": "raft"}),
         (["a", "segments"], {"masks": "segments", "flow": "a"}),
         (["b", "raft", "a"], {"edges": "b", "flow": "raft", "features": "a"}),
     ],
@@ -47,6 +48,7 @@ def test_every_kind_has_a_prior_that_fills_it(loaded):
         (["raft", "motion"], ["flow"], "would ignore the prior motion"),
         (["a", "b"], ["edges"], "would ignore the prior b"),
         (["segments"], ["masks", "flow"], "net takes flow: add a model that computes it"),
+        (["raft"], ["motion", "normals"], "net takes normals: .*G-buffers.*`surfaces: false`"),
         ([], ["masks"], "net takes masks: set `prior`"),
     ],
 )

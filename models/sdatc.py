@@ -107,6 +107,9 @@ class SDATC(GuidedSampler, Network):
             masking (Table IV).
         prompting: what the module "capm" is (Table V): the paper's own "capm", "softmax" or
             "plain", see `models.diffusion.sdatc.prompts`.
+        cfw_growth: width of the layers inside the dense blocks of the module "cfw".
+        trailing: whether sampling ends one interval before the time step 0, see
+            `models.diffusion.noise.steps`.
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -117,7 +120,13 @@ class SDATC(GuidedSampler, Network):
     priors = ("flow",)
     needs_truth = True
     adjustable = ("steps", "guidance", "fidelity", "chunk", "overlap", "seed", "tile")
-    added_options = {"cleaner": "dcm", "usm": False, "prompting": "capm"}
+    added_options = {
+        "cleaner": "dcm",
+        "usm": False,
+        "prompting": "capm",
+        "cfw_growth": 32,
+        "trailing": False,
+    }
 
     def __init__(
         self,
@@ -156,6 +165,8 @@ class SDATC(GuidedSampler, Network):
         cleaner: str = "dcm",
         usm: bool = False,
         prompting: str = "capm",
+        cfw_growth: int = 32,
+        trailing: bool = False,
     ) -> None:
         super().__init__()
         self._check_choices(stage, predicts, modules, pretrained)
@@ -181,8 +192,9 @@ class SDATC(GuidedSampler, Network):
             overlap=overlap,
             seed=seed,
             tile=tile,
+            cfw_growth=cfw_growth,
         )
-        check_booleans(self.name, vae_attention=vae_attention, usm=usm)
+        check_booleans(self.name, vae_attention=vae_attention, usm=usm, trailing=trailing)
         self._check_ablations(stage, modules, cleaner, usm, prompting)
         levels = check_widths(self.name, "channels", channels)
         vae_levels = check_widths(self.name, "vae_channels", vae_channels)
@@ -210,6 +222,8 @@ class SDATC(GuidedSampler, Network):
         self.cleaner = cleaner
         self.usm = usm
         self.prompting = prompting
+        self.cfw_growth = cfw_growth
+        self.trailing = trailing
         self.schedule = noise.scaled_linear()
         self.dcm = (
             CLEANERS[cleaner](
@@ -301,7 +315,7 @@ class SDATC(GuidedSampler, Network):
         # At neither the finest nor the coarsest level.
         inner = range(1, max(2, len(widths) - 1)) if "cfw" in modules else ()
         self.cfw = nn.ModuleDict(
-            {str(level): FeatureWarping(widths[level], groups) for level in inner}
+            {str(level): FeatureWarping(widths[level], groups, self.cfw_growth) for level in inner}
         )
 
     def _prompts(self, widths: Sequence[int], prompts: int, used: bool) -> nn.ModuleList:

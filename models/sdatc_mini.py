@@ -61,6 +61,8 @@ class SDATCMini(SDATC):
         cleaner: str = "dcm",
         usm: bool = False,
         prompting: str = "capm",
+        cfw_growth: int = 32,
+        trailing: bool = False,
     ) -> None:
         super().__init__(
             **{name: value for name, value in locals().items() if name not in ("self", "__class__")}

@@ -12,9 +12,9 @@ import torch
 from torch import Tensor
 
 from models.autoencoder import Autoencoder
-from models.common.base import bilinear
+from models.common.base import BASES
 from models.common.blocks import pad_to_multiple
-from models.common.registry import Network, check_positive, register, unknown_name
+from models.common.registry import Network, check_booleans, check_positive, register, unknown_name
 from models.common.resize import imresize_to
 from models.diffusion import chunks, noise
 from models.diffusion.colour import adain
@@ -25,6 +25,7 @@ from models.diffusion.star.sampler import HintedSampler
 from models.diffusion.star.video_unet import ControlledVideoUNet, UNetConfig
 
 PREDICTIONS = ("velocity", "residual")
+HINTS = ("bilinear", "bicubic")
 FREQUENCY_LOSSES = (*loss.FORMS, "decoded")
 
 
@@ -62,6 +63,10 @@ class STARMini(HintedSampler, Network):
         seed: of the noise.
         local: the Transformers that have the gates of `liem`: "both" kinds, or as in the paper's
             Table 3 only the "spatial" or the "temporal" ones.
+        hint: how the LR clip is upsampled before it is encoded: "bilinear" as the release does when
+            it restores, or "bicubic" as it does when it trains.
+        trailing: whether sampling ends one interval before the time step 0, see
+            `models.diffusion.noise.steps`.
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -69,7 +74,7 @@ class STARMini(HintedSampler, Network):
 
     scale = 4
     needs_truth = True
-    added_options = {"local": "both"}
+    added_options = {"local": "both", "hint": "bilinear", "trailing": False}
 
     def __init__(
         self,
@@ -92,6 +97,8 @@ class STARMini(HintedSampler, Network):
         overlap: int = 8,
         seed: int = 1,
         local: str = "both",
+        hint: str = "bilinear",
+        trailing: bool = False,
     ) -> None:
         super().__init__()
         levels = check_widths(self.name, "channels", channels)
@@ -106,11 +113,13 @@ class STARMini(HintedSampler, Network):
             groups=groups,
         )
         check_positive(self.name, steps=steps, first=first, chunk=chunk, overlap=overlap, seed=seed)
+        check_booleans(self.name, trailing=trailing)
         for option, value, forms in (
             ("predicts", predicts, PREDICTIONS),
             ("liem", liem, gates.FORMS),
             ("local", local, gates.LOCAL),
             ("frequency", frequency, FREQUENCY_LOSSES),
+            ("hint", hint, HINTS),
         ):
             if value not in forms:
                 raise ValueError(
@@ -133,6 +142,8 @@ class STARMini(HintedSampler, Network):
             seed,
         )
         self.chunk, self.overlap = chunk, overlap
+        self.trailing = trailing
+        self.upsample_hint = BASES[hint]
         self.schedule = noise.shifted_cosine()
         self.vae = Autoencoder(vae_levels, vae_layers, latents, groups, False, base)
         heads = max(1, levels[0] // head)
@@ -204,6 +215,5 @@ class STARMini(HintedSampler, Network):
     def _upsample(self, clip: Tensor) -> Tensor:
         """Upsample a clip to the output resolution and pad it."""
         size = (4 * clip.shape[-2], 4 * clip.shape[-1])
-        return pad_to_multiple(
-            bilinear(clip.flatten(0, 1), size).unflatten(0, clip.shape[:2]), self._multiple
-        )
+        frames = self.upsample_hint(clip.flatten(0, 1), size)
+        return pad_to_multiple(frames.unflatten(0, clip.shape[:2]), self._multiple)

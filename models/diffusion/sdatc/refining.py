@@ -95,7 +95,7 @@ class ResidualBlock(nn.Module):
 class ResidualDense(nn.Module):
     """A densely connected block with a skip connection (ESRGAN, ECCVW 2018, Sec. 3.1)."""
 
-    def __init__(self, channels: int, growth: int = 32) -> None:
+    def __init__(self, channels: int, growth: int) -> None:
         super().__init__()
         self.convs = nn.ModuleList(
             nn.Conv2d(channels + index * growth, growth, 3, padding=1) for index in range(4)
@@ -113,14 +113,15 @@ class FeatureWarping(nn.Module):
     """Controllable feature warping (CFW): corrects decoder features by encoder features.
 
     `fidelity` is the strength of the correction (Eq. 11; StableSR, Eq. 3), which is initially zero.
+    `growth` is the width of the layers inside the two dense blocks.
     """
 
-    def __init__(self, channels: int, groups: int) -> None:
+    def __init__(self, channels: int, groups: int, growth: int = 32) -> None:
         super().__init__()
         self.correct = nn.Sequential(
             ResidualBlock(2 * channels, channels, groups),
-            ResidualDense(channels),
-            ResidualDense(channels),
+            ResidualDense(channels, growth),
+            ResidualDense(channels, growth),
             ResidualBlock(channels, channels, groups),
             zero_init(nn.Conv2d(channels, channels, 1)),
         )

@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-import logging
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from pipelines import params
 from pipelines.clips import readers
-from pipelines.clips.corpora import pairs
+from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.ingest import lengths
-from pipelines.clips.store import Store, assemble
+from pipelines.clips.storage.spans import Span
+from pipelines.clips.store import assemble, finished
 from pipelines.evaluation import misalignment
 from pipelines.evaluation.given_pairs import IngestGiven
 from pipelines.graph.kinds.given import GIVEN
 from pipelines.runtime import placement
-from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.earlier import Ingested
 from pipelines.runtime.trial import sample
 from pipelines.support import layout
 from stages.common import ROOT, Job, begin, end, main
-
-log = logging.getLogger("stages.given")
 
 
 def run(job: Job) -> None:
@@ -51,20 +50,28 @@ def run(job: Job) -> None:
                 stage.work,
                 label=job.label,
                 lengths=lengths(clips),
-                verify=partial(verify, stage),
+                verify=partial(_verify, stage, corpus, name, new, reused["lr"]),
                 here=place.here,
                 reused=reused,
             )
         ingested.confirm()
-        if isinstance(corpus, params.Pairs):
-            stored = list(Store(out).clips.values())
-            for warning in misalignment.warnings(
-                stored, "LR frames", pairs.stated(corpus), f"corpora.{name}"
-            ):
-                log.warning(f"given {name}: {warning}")
     else:
         assemble(stage.work, [], out)
     end(stage)
+
+
+def _verify(
+    stage: Stage,
+    corpus: params.Corpus,
+    name: str,
+    new: Sequence[SourceClip],
+    reused: Mapping[str, Span],
+) -> None:
+    """Raise before the store is published if its inputs have changed, or its pairs are misaligned."""
+    verify(stage)
+    if isinstance(corpus, params.Pairs):
+        read = filter(None, (finished(stage.work / "lr", clip.name) for clip in new))
+        misalignment.check_pairs([*read, *(span.clip for span in reused.values())], corpus, name)
 
 
 if __name__ == "__main__":

@@ -110,6 +110,7 @@ def repro(
     """
     from pipelines import params
     from pipelines.evaluation import leaks, protocols, results
+    from pipelines.params import controls
     from pipelines.runtime import ledger
     from pipelines.runtime.dvc import releases
     from pipelines.runtime.scheduler.repro import REPORT
@@ -120,6 +121,7 @@ def repro(
     releases.check_migrated(root)
     loaded = with_studies(root, targets or (), suite or ())
     protocols.check(loaded)
+    controls.check_options(loaded)
     if trial and not dry:
         from pipelines.runtime.trial import scratch
 

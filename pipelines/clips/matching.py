@@ -56,13 +56,10 @@ def rate_notes(ours: Fraction | float | None, truth: Fraction | float | None) ->
     ]
 
 
-def numbers_text(side: str, ours: Sequence[int], truth: Sequence[int]) -> str:
-    """Describe the ranges of frame numbers in a clip and its ground truth, to start a note.
-
-    `side` is the note's word for our clip: `restored` or `LR`.
-    """
+def numbers_text(ours: Sequence[int], truth: Sequence[int]) -> str:
+    """Describe the ranges of frame numbers in a clip and its ground truth, to start a note."""
     return (
-        f"{side} frames have the numbers {ours[0]} to {ours[-1]} "
+        f"restored frames have the numbers {ours[0]} to {ours[-1]} "
         f"and true ones {truth[0]} to {truth[-1]}"
     )
 

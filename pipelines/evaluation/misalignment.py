@@ -1,7 +1,7 @@
 """Records and reports clips whose content is not aligned with their ground truth.
 
 This concerns the results of external methods and the LR clips of supplied pairs. The outcome of
-`shifts.Search` is stored in the clip's parameters, from which the stage's warnings and the tables'
+`shifts.Search` is stored in the clip's parameters, from which the stages' messages and the tables'
 notes are generated.
 """
 
@@ -14,7 +14,9 @@ from dataclasses import asdict, replace
 from pipelines.clips.corpora.source_clips import listed
 from pipelines.clips.store import Clip
 from pipelines.evaluation.shifts import Search, Shift
+from pipelines.params import Pairs
 from pipelines.params.alignment import Aligned
+from pipelines.support.errors import VSRError
 
 SHIFT, FAULT = "shift", "fault"
 """Parameter keys of stored clips: an uncorrected `Shift`, or the result of `Search.fault`."""
@@ -60,41 +62,55 @@ def notes(clips: Sequence[Clip], what: str) -> list[str]:
     return phrases
 
 
-def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list[str]:
-    """Return warning sentences on misaligned clips, with advice on how to correct any shift.
-
-    They are the `notes`, followed by the `offset` or `offsets` to set in params.yaml.
+def warnings(clips: Sequence[Clip], entry: Aligned, key: str) -> list[str]:
+    """Return sentences on another tool's misaligned results, with advice on how to correct a shift.
 
     Args:
-        what: names the frames, as in `notes`.
-        entry: the external method or the corpus in params.yaml. The advice adds the detected shifts
-            to the offsets that it already has.
+        entry: the external method in params.yaml.
         key: the place of that entry, such as `externals.my_tool`.
     """
-    sentences = [f"{note}." for note in notes(clips, what)]
-    shifts = {}
+    sentences = [f"{note}." for note in notes(clips, "results")]
+    if correction := _correction(clips, entry):
+        gain = max(shift.gain for shift in map(_shift, clips) if shift)
+        sentences.append(
+            f"aligning them gains up to {gain:.1f} dB: unless the shift is intended, "
+            f"set {correction} in {key}."
+        )
+    return sentences
+
+
+def check_pairs(clips: Sequence[Clip], corpus: Pairs, name: str) -> None:
+    """Refuse the LR `clips` of the corpus `name` unless they are aligned, or the corpus trusts them.
+
+    Raises:
+        VSRError: it names the clips, and the offsets that align them.
+    """
+    faults = notes(clips, "LR frames")
+    if not faults or corpus.trust_alignment:
+        return
+    correction = _correction(clips, corpus)
+    remedy = f"set {correction}" if correction else "correct the files or `exclude` these clips"
+    raise VSRError(
+        f"corpora.{name}: {'; '.join(faults)}: {remedy}, or add `trust_alignment: true` to take "
+        "the pairs as they are."
+    )
+
+
+def _correction(clips: Sequence[Clip], entry: Aligned) -> str | None:
+    """The key of params.yaml that adds the detected shifts to an entry's offsets; None if none."""
+    offsets = {}
     for clip in clips:
-        shift = _shift(clip)
-        if shift:
-            shifts[clip.name] = shift
-    if not shifts:
-        return sentences
-    offsets = {name: _offset(entry.offset_of(name), shift) for name, shift in shifts.items()}
-    if len(shifts) == len(clips) and len(set(offsets.values())) == 1 and not entry.offsets:
-        line = f"`offset: {next(iter(offsets.values()))}`"
-    else:
-        items = [
-            f"{json.dumps(name, ensure_ascii=False)}: {offset}" for name, offset in offsets.items()
-        ]
-        line = f"`offsets: {{{', '.join(items[:20])}}}`"
-        if len(items) > 20:
-            line += f" (for 20 of {len(items)} clips)"
-    gain = max(shift.gain for shift in shifts.values())
-    return [
-        *sentences,
-        f"aligning them gains up to {gain:.1f} dB: unless the shift is intended, "
-        f"set {line} in {key}.",
+        if shift := _shift(clip):
+            offsets[clip.name] = _offset(entry.offset_of(clip.name), shift)
+    if not offsets:
+        return None
+    if len(offsets) == len(clips) and len(set(offsets.values())) == 1 and not entry.offsets:
+        return f"`offset: {next(iter(offsets.values()))}`"
+    items = [
+        f"{json.dumps(name, ensure_ascii=False)}: {offset}" for name, offset in offsets.items()
     ]
+    line = f"`offsets: {{{', '.join(items[:20])}}}`"
+    return f"{line} (for 20 of {len(items)} clips)" if len(items) > 20 else line
 
 
 def _shift(clip: Clip) -> Shift | None:

@@ -258,7 +258,7 @@ def _indices(
             f"clip {name!r}: no restored frame has the number of a true one: leave --pair out."
         )
     if restored_numbers and truth_numbers and restored_numbers != truth_numbers:
-        numbers = matching.numbers_text("restored", restored_numbers, truth_numbers)
+        numbers = matching.numbers_text(restored_numbers, truth_numbers)
         # Tools often number their output from 1 instead of 0, or without the gaps of the input.
         renumbered = same_count and (
             {restored_numbers[0], truth_numbers[0]} == {0, 1}

@@ -168,22 +168,28 @@ def differences(params: Params, claim: Claim) -> list[str]:
     return lines + list(_other_seeds(params, claim))
 
 
-def forgotten_options(params: Params, claim: Claim) -> list[str]:
-    """Return the keys of the network options that one side of a claim has probably forgotten.
+def check_options(params: Params) -> None:
+    """Refuse a claim one of whose sides has probably forgotten the network's options.
 
     `inherits` copies only the training recipe. A profile that inherits in order to change a loss,
-    and does not repeat the `options`, therefore builds another network by accident.
+    and does not repeat the `options`, therefore builds another network by accident. This is assumed
+    if both sides have the same method, their trainings differ, and only one side has any options.
 
-    This is assumed if both sides have the same method, their trainings differ, and only one side
-    has any options. In all other cases the result is empty.
+    Loading the params does not call this, so that stored results with such a claim still open.
     """
-    tested, control = (settings(params, side[0]) for side in (claim.with_, claim.without))
-    changed = _changed_keys(tested, control)
-    if "method" in changed or not any(key.startswith("training.") for key in changed):
-        return []
-    tested_options = [key for key in tested if key.startswith("options.")]
-    control_options = [key for key in control if key.startswith("options.")]
-    return [] if tested_options and control_options else tested_options + control_options
+    for name, claim in params.claims.items():
+        tested, control = (settings(params, side[0]) for side in (claim.with_, claim.without))
+        changed = _changed_keys(tested, control)
+        if "method" in changed or not any(key.startswith("training.") for key in changed):
+            continue
+        tested_options = [key for key in tested if key.startswith("options.")]
+        control_options = [key for key in control if key.startswith("options.")]
+        if bool(tested_options) != bool(control_options):
+            raise VSRError(
+                f"params.yaml: claims.{name}: its sides differ in their training, and only one sets "
+                f"{', '.join(tested_options + control_options)}, which `inherits` does not copy: "
+                "write the `options` into both profiles, even if they are meant to differ."
+            )
 
 
 def _describe_key(params: Params, key: str, tested: Any, control: Any) -> list[str]:

@@ -151,8 +151,8 @@ class OwnClips(WithSide):
     """Take every image, at any depth, as a clip of one frame, as for DIV2K or Set5."""
     listed_in: str | None = optional()
     """A text file that names the clips to take, one at the start of each line, such as BasicSR's
-    `meta_info_file`. Its path is absolute or relative to the workspace. Listed clips that are
-    missing get a warning."""
+    `meta_info_file`. Its path is absolute or relative to the workspace. Every listed clip must
+    exist, or be excluded."""
     keep_fields: bool | None = optional()
     """Store interlaced videos as they are, with their combing. Without it they are refused, unless
     the corpus takes `excerpts`, which are always deinterlaced."""
@@ -239,7 +239,10 @@ class Pairs(OwnClips, Aligned):
     """The names of HR clips to leave out."""
     lr_name: Annotated[str, Field(pattern=r"\{\}")] | None = optional()
     """The name of an LR clip, in which `{}` stands for that of its HR clip, as in `"{}x4"`. Without
-    it, names that differ are paired by similarity, with a warning."""
+    it, names that differ are paired by similarity."""
+    trust_alignment: bool | None = optional()
+    """Take pairs whose LR frames seem to be shifted, or to show something else than their HR frames.
+    Footage of two cameras can look so. Without it they are refused."""
 
     @model_validator(mode="after")
     def _check_side(self) -> Self:

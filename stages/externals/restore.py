@@ -52,7 +52,6 @@ def run(job: Job) -> None:
     label = job.label
     restored_clips: list[Clip] = []
     reused: dict[str, Span] = {}
-    guesses: list[str] = []
     if reason:
         print(f"{name} on {corpus} {degradation}: not applicable, {reason}")
     else:
@@ -64,7 +63,6 @@ def run(job: Job) -> None:
                 clips,
                 hr.clips,
             )
-            guesses = folder.notes
             output_of: Made = folder.made
         else:
             output_of = _by_command(name, external, lr, (corpus, degradation), stage)
@@ -73,7 +71,7 @@ def run(job: Job) -> None:
         made = {clip.name: clip for clip in _take(name, external, new, output_of, hr, work, label)}
         made |= {clip: span.clip for clip, span in reused.items()}
         restored_clips = [made[clip.name] for clip in clips]
-    for warning in _warnings(name, external, restored_clips, guesses):
+    for warning in _warnings(name, external, restored_clips):
         log.warning(f"{label}: {warning}")
     notes, caveats = _notes(external, restored_clips) if restored_clips else ([], [])
     is_partial = any(clip.attributes.parameters[fit.PART] for clip in restored_clips)
@@ -243,13 +241,11 @@ def _write(
         writer.finish(ClipAttributes(source.split, fps, height, width, source.source, parameters))
 
 
-def _warnings(
-    name: str, external: params.External, taken: Sequence[Clip], guesses: Sequence[str]
-) -> list[str]:
+def _warnings(name: str, external: params.External, taken: Sequence[Clip]) -> list[str]:
     """Return warnings on a tool's restored clips, `taken`, as sentences.
 
     They name the guesses that were made in reading the tool's output, any lossy codec, and any
-    misalignment. `guesses` are those that concern the whole folder of results, not a single clip.
+    misalignment.
     """
     clips_of: dict[str, list[str]] = {}
     for clip in taken:
@@ -260,10 +256,8 @@ def _warnings(
             notes.append(f"it is {results.LOSSY} ({codec}), and scored with that loss")
         for note in notes:
             clips_of.setdefault(note, []).append(clip.name)
-    warnings = [f"{guess}." for guess in guesses]
-    for note, clips in clips_of.items():
-        warnings.append(f"{listed(clips, 3)}: {note}.")
-    warnings += misalignment.warnings(taken, "results", external, f"externals.{name}")
+    warnings = [f"{listed(clips, 3)}: {note}." for note, clips in clips_of.items()]
+    warnings += misalignment.warnings(taken, external, f"externals.{name}")
     return warnings
 
 

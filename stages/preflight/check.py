@@ -5,8 +5,6 @@ An example is weights that cannot be downloaded.
 
 from __future__ import annotations
 
-import logging
-
 from pipelines.clips.datasets import locations
 from pipelines.evaluation import protocols
 from pipelines.graph.kinds.preflight import CHECK
@@ -16,8 +14,6 @@ from pipelines.runtime.dvc import cells_file
 from pipelines.runtime.scheduler import data_checks, readiness, traits, unscored
 from pipelines.runtime.storage import space
 from stages.common import ROOT, Job, main
-
-log = logging.getLogger("stages.preflight.check")
 
 
 def run(job: Job) -> None:
@@ -31,13 +27,7 @@ def run(job: Job) -> None:
     for key, claim in loaded.claims.items():
         lines = controls.differences(loaded, claim) or ["nothing"]
         print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)
-        if forgotten := controls.forgotten_options(loaded, claim):
-            log.warning(
-                "claim %s compares different trainings, and only one side sets %s: if both should "
-                "have the same network, repeat its `options`, which `inherits` does not copy.",
-                key,
-                ", ".join(forgotten),
-            )
+    controls.check_options(loaded)
     locations.link_all(ROOT, loaded)
     selection = cells_file.selected(ROOT, loaded)
     selected = selection.stages()

@@ -53,12 +53,14 @@ def clips(
     *,
     flat_is_clip: bool = True,
     side_paths: SidePaths | None = None,
+    dispensable: Sequence[str] = (),
 ) -> list[SourceClip]:
     """List the clips of a user's own corpus of videos, frames or frames with G-buffers.
 
     Images directly in the place are the frames of one clip. If they differ in size, or without
     `flat_is_clip`, each is a clip of one frame. With the key `images`, so is every image.
-    `side_paths` are those of the whole corpus, if the place is only a part of it.
+    `side_paths` are those of the whole corpus, if the place is only a part of it. The clips
+    `dispensable` may be missing, although the corpus's list names them.
 
     Raises:
         VSRError: the place is missing or has no clips, two clips have the same name, a clip has no
@@ -103,7 +105,8 @@ def clips(
     if not sources:
         raise no_folders(place)
     if corpus.listed_in:
-        kept = selection.listed_clips(sources, corpus.listed_in, place, SEPARATOR)
+        unwanted = [*corpus.exclude, *dispensable]
+        kept = selection.listed_clips(sources, corpus.listed_in, place, SEPARATOR, unwanted)
         sources = {name: sources[name] for name in kept}
     for name in corpus.splits:
         if name not in sources and name not in corpus.exclude:
@@ -206,7 +209,7 @@ def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
                 f"has {len(hr[name].names)}: render the same frames at both sizes."
             )
     if corpus.listed_in:
-        kept = selection.listed_clips(hr, corpus.listed_in, place, SEPARATOR)
+        kept = selection.listed_clips(hr, corpus.listed_in, place, SEPARATOR, corpus.exclude)
         hr = {name: hr[name] for name in kept}
         lr = {name: lr[name] for name in kept}
     lr_clips, splits = [], _splits(corpus, hr)

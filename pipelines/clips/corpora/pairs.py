@@ -20,7 +20,6 @@ from pipelines.clips.corpora.source_clips import (
     SourceClip,
     Video,
     for_each,
-    frame_numbers,
     listed,
 )
 from pipelines.clips.places import Place
@@ -48,7 +47,7 @@ def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceCl
         ]
     entry = stated(corpus)
     if entry.frames or entry.size or entry.offset or entry.offsets:
-        return [pair.hr for pair in _pairs(corpus, place)[0]]
+        return [pair.hr for pair in _pairs(corpus, place)]
     return _hr_clips(corpus, place)
 
 
@@ -57,7 +56,7 @@ def with_truth(
 ) -> list[tuple[SourceClip, SourceClip | None]]:
     """List the corpus's clips as (LR, HR) pairs; HR is None for unpaired footage.
 
-    Every guess made in pairing them is logged as a warning, as in `vsr score`.
+    Clips are paired by name and frames by order. The stage `given` checks both by their content.
 
     LR clips have the parameter `crop`, the (height, width) that they are restored to.
 
@@ -70,13 +69,13 @@ def with_truth(
             lambda clip: (_with_crop(clip, _shape(clip).size, corpus.scale), None),
             clips(corpus, place),
         )
-    pairs, notes = _pairs(corpus, place)
-    sources_by_note: dict[str, list[str]] = {note: [] for note in notes}
+    pairs = _pairs(corpus, place)
+    sources_by_note: dict[str, list[str]] = {}
     for pair in pairs:
         for source, note in pair.notes:
             sources_by_note.setdefault(note, []).append(source)
     for note, sources in sources_by_note.items():
-        log.warning("%s: %s.", listed(sources, 3) or place, note)
+        log.warning("%s: %s.", listed(sources, 3), note)
     return [(pair.lr, pair.hr) for pair in pairs]
 
 
@@ -98,7 +97,7 @@ def both_sides(
 
 def scale_of(corpus: params.Pairs, place: Place) -> tuple[float, float]:
     """HR size / LR size of the corpus's first pair, as (height, width). Raises like `with_truth`."""
-    lr = _pairs(corpus, place)[0][0].lr
+    lr = _pairs(corpus, place)[0].lr
     height, width = lr.region[2:] if lr.region else _shape(lr).size
     restored = cast(fit.Size, lr.parameters["crop"])
     return restored[0] / height, restored[1] / width
@@ -113,13 +112,12 @@ def stated(corpus: params.Pairs) -> Aligned:
 class _Shape:
     """The frame count and frame size of a clip.
 
-    `info` is set for a video, and `numbers`, the numbers in the file names, for a folder of frames.
+    `info` is set for a video.
     """
 
     count: int
     size: fit.Size
     info: video.VideoInfo | None = None
-    numbers: list[int] | None = None
 
 
 @dataclass(frozen=True)
@@ -134,17 +132,15 @@ class _Pair:
     notes: list[tuple[str, str]]
 
 
-def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
-    """Pair the corpus's LR and HR clips by name; also return notes on inexact name matches."""
+def _pairs(corpus: params.Pairs, place: Place) -> list[_Pair]:
+    """Pair the corpus's LR and HR clips by name."""
     hr = {clip.name: clip for clip in _hr_clips(corpus, place)}
     lr = {clip.name: clip for clip in _lr_clips(corpus, place)}
     if corpus.lr_name:
         expected = {name: corpus.lr_name.replace("{}", name) for name in hr}
         lr_names = {name: lr_name for name, lr_name in expected.items() if lr_name in lr}
-        notes = []
     else:
         lr_names = matching.by_name(lr, hr)
-        notes = matching.name_notes(lr_names)
     unmatched = [(corpus.hr, corpus.lr, hr.keys() - lr_names)]
     if not (corpus.listed_in or corpus.exclude):
         unmatched.append((corpus.lr, corpus.hr, lr.keys() - lr_names.values()))
@@ -158,8 +154,7 @@ def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
     for name in entry.offsets or ():
         if name not in hr:
             raise unknown(f"clip in the offsets of {corpus.source}", name, hr)
-    pairs = for_each(lambda name: _pair(hr[name], lr[lr_names[name]], entry, place), hr)
-    return pairs, notes
+    return for_each(lambda name: _pair(hr[name], lr[lr_names[name]], entry, place), hr)
 
 
 def _hr_clips(corpus: params.Pairs, place: Place) -> list[SourceClip]:
@@ -188,10 +183,12 @@ def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) 
     )
     if isinstance(corpus, params.Pairs):
         split, splits, entry = corpus.split, corpus.splits, stated(corpus)
+        excluded = corpus.exclude or []
         # Folders of the same name, such as `GT/walk` and `LQ/walk`, hold the frames of one clip.
         one_clip = PurePosixPath(corpus.hr).name == PurePosixPath(corpus.lr).name
     else:
         split, splits, entry, one_clip = None, {}, Aligned(), True
+        excluded = []
     footage = params.Footage(
         kind="videos" if has_videos and not corpus.images else "frames",
         source=str(place),
@@ -202,7 +199,10 @@ def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) 
         listed_in=corpus.listed_in,
     )
     source_clips = []
-    for clip in own_footage.clips(footage, place, flat_is_clip=one_clip, side_paths=side_paths):
+    found = own_footage.clips(
+        footage, place, flat_is_clip=one_clip, side_paths=side_paths, dispensable=excluded
+    )
+    for clip in found:
         if isinstance(clip.location, Video):
             clip = replace(
                 clip, location=replace(clip.location, matrix=entry.matrix, levels=entry.range)
@@ -217,11 +217,7 @@ def _with_crop(clip: SourceClip, size: fit.Size, scale: int = 1) -> SourceClip:
 
 def _shape(clip: SourceClip) -> _Shape:
     if isinstance(clip.location, Frames):
-        return _Shape(
-            len(clip.location.names),
-            clip.location.first_size(),
-            numbers=frame_numbers(clip.location.names),
-        )
+        return _Shape(len(clip.location.names), clip.location.first_size())
     assert isinstance(clip.location, Video)
     with clip.location.place.local(clip.location.name) as path:
         info = video.probe(path)
@@ -270,7 +266,7 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
 def _notes(
     hr: SourceClip, lr: SourceClip, large: _Shape, small: _Shape, entry: Aligned
 ) -> list[tuple[str, str]]:
-    """Collect the warnings about a pair's colours, frame rates and frame numbers.
+    """Collect the warnings about how a pair's videos are read.
 
     Each is (source of the clip concerned, text).
     """
@@ -281,13 +277,6 @@ def _notes(
         ]
     # `ingest` reports the notes on the HR video.
     lr_notes = video.notes_of(small.info) if small.info else []
-    if small.info and large.info:
-        lr_notes += matching.rate_notes(small.info.fps, large.info.fps)
-    explained = entry.frames or entry.offset_of(hr.name)[0] or small.count == 1
-    if small.numbers and large.numbers and small.numbers != large.numbers and not explained:
-        lr_notes.append(
-            f"{matching.numbers_text('LR', small.numbers, large.numbers)}: they are paired in order"
-        )
     return notes + [(lr.source, note) for note in lr_notes]
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import logging
+import fnmatch
 from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 from typing import TypeVar
@@ -13,8 +13,6 @@ from pipelines.clips.places import Folder, Place
 from pipelines.clips.video.images import PICTURES
 from pipelines.params.corpora import Described, OwnClips
 from pipelines.support.errors import VSRError
-
-log = logging.getLogger(__name__)
 
 AnyCorpus = TypeVar("AnyCorpus", bound=Described)
 
@@ -32,36 +30,46 @@ def located(corpus: AnyCorpus, root: Path) -> AnyCorpus:
     return corpus.model_copy(update={"listed_in": str(file)}) if file else corpus
 
 
-def listed_clips(names: Collection[str], file: str, place: Place, separator: str) -> list[str]:
-    """Return those of the clip `names` that a list file has, and warn about missing clips.
+def listed_clips(
+    names: Collection[str], file: str, place: Place, separator: str, exclude: Collection[str]
+) -> list[str]:
+    """Return those of the clip `names` that a list file has.
 
     Args:
         names: the clips that `place` holds.
         file: the list. Its lines begin with paths such as `00001/0266` or `0001_s001.png`.
         place: the corpus's folder, for messages.
         separator: joins the folders in the name of a clip.
+        exclude: the names, paths or wildcards of the clips that may be missing.
 
     Raises:
-        VSRError: the list cannot be read, or names none of the clips.
+        VSRError: the list cannot be read, or names a missing clip, or none of the clips.
     """
-    wanted = set()
-    for text in lists.paths(Folder(Path(file).parent), Path(file).name):
-        suffix = PurePosixPath(text).suffix
-        is_file = suffix.lower() in PICTURES or suffix.lower() in video.READABLE
-        wanted.add((text.removesuffix(suffix) if is_file else text).replace("/", separator))
+    paths = lists.paths(Folder(Path(file).parent), Path(file).name)
+    wanted = {_name_of(path, separator) for path in paths}
     kept = [name for name in names if name in wanted]
     if not kept:
         raise VSRError(
             f"{file} names none of the clips of {place}, such as {next(iter(names))!r}: correct "
             "`listed_in`, or remove it to take all clips."
         )
-    if missing := sorted(wanted.difference(kept)):
-        log.warning(
-            "%s lacks %d of the %d clips that %s names: %s.",
-            place,
-            len(missing),
-            len(wanted),
-            file,
-            listed(missing),
+    missing = wanted.difference(kept)
+    for path in exclude:
+        pattern = _name_of(path.rstrip("/"), separator)
+        missing -= {
+            *fnmatch.filter(missing, pattern),
+            *fnmatch.filter(missing, f"{pattern}{separator}*"),
+        }
+    if missing:
+        raise VSRError(
+            f"{place} lacks {len(missing)} of the {len(wanted)} clips that {file} names, "
+            f"{listed(sorted(missing))}: add them, or remove their lines."
         )
     return kept
+
+
+def _name_of(path: str, separator: str) -> str:
+    """The name of the clip at a path below the corpus's folder."""
+    suffix = PurePosixPath(path).suffix
+    is_file = suffix.lower() in PICTURES or suffix.lower() in video.READABLE
+    return (path.removesuffix(suffix) if is_file else path).replace("/", separator)

@@ -29,7 +29,7 @@ class Results:
     """An external tool's results in a folder: a video, frame folder or image for every test clip.
 
     Each is named after its clip, or after the name that `vsr export` gave the clip; see
-    `matching.by_name`. `notes` lists the matches that were guessed from similar names.
+    `matching.by_name`.
 
     Args:
         folder: the folder of the results. With a single test clip, it may be the result itself.
@@ -69,7 +69,6 @@ class Results:
                 "test clip, or test on a corpus of the clips that it has."
             )
         self._listing = listing
-        self.notes = matching.name_notes(listing.matches)
 
     def made(self, clip: Clip) -> tuple[Footage, str]:
         """Return the tool's result for a test clip, and its path for error messages.

@@ -22,7 +22,6 @@ from pipelines.runtime.tracking import curves, membership, projects, stage_runs
 from pipelines.runtime.tracking.connection import connect, translate_errors
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, MEASUREMENTS, METHODS
 from pipelines.support import layout
-from pipelines.support.checkout import PROJECT
 from pipelines.training import saved_network
 
 log = logging.getLogger(__name__)
@@ -178,15 +177,10 @@ def _is_known(records: Records, experiment: str, tags: Mapping[str, str]) -> boo
 
 
 def _announce_project() -> None:
-    """Say under which name MLflow has this project, or warn if it shares another's names."""
+    """Say under which name MLflow has this project, and refuse to use another's."""
     with translate_errors(tracking.uri()):
         client = connect(tracking.uri())
-        own, owner = projects.scoped(client, projects.DEFAULT), projects.owner(client)
+        projects.check_writable(client)
+        own = projects.scoped(client, projects.DEFAULT)
     if own != projects.DEFAULT:
         log.info("MLflow has this project as %s/… and models:/%s.", own, own)
-    elif projects.name() == own and owner not in (None, own):
-        log.warning(
-            "MLflow's runs and aliases are shared with %s: to keep them apart, write a name into %s.",
-            owner,
-            PROJECT,
-        )

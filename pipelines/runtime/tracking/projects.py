@@ -1,7 +1,8 @@
 """Keeps the projects of one MLflow store apart.
 
 The first project of a store has the model `vsr` and the experiments `vsr/…`. A later one has its
-own name instead of `vsr`. A workspace without a name, such as one of release 0.7, always has `vsr`.
+own name instead of `vsr`. A workspace without a name, such as one of release 0.7, reads `vsr`, and
+writes there unless that belongs to a project with a name.
 
 Every experiment and registered model records in its tags which project created it, and under which
 prefix. Tags survive when an experiment is renamed or deleted, so a project keeps its prefix.
@@ -61,6 +62,21 @@ def scoped(client: MlflowClient, default: str) -> str:
     if default.partition("/")[0] != DEFAULT or not os.environ.get("MLFLOW_TRACKING_URI"):
         return default
     return _prefix(client, name()) + default.removeprefix(DEFAULT)
+
+
+def check_writable(client: MlflowClient) -> None:
+    """Keep a workspace without a name from adding runs to another project, and taking its aliases.
+
+    Raises:
+        VSRError: a project with a name has `vsr` in this store.
+    """
+    if name() != DEFAULT or not os.environ.get("MLFLOW_TRACKING_URI"):
+        return
+    if (other := owner(client)) not in (None, DEFAULT):
+        raise VSRError(
+            f"this workspace has no name, and MLflow's `{DEFAULT}` belongs to the project {other}: "
+            f"write a new name into {PROJECT}, or {other} if this is that project."
+        )
 
 
 def _prefix(client: MlflowClient, project: str) -> str:

@@ -158,6 +158,7 @@ class Run:
         branch = branches.current()
         with translate_errors(store), exclusive(store):
             client = connect(store, create=True)
+            projects.check_writable(client)
             experiment = projects.scoped(client, experiment)
             definition = _Definition(
                 experiment=experiment,

@@ -126,7 +126,8 @@ def _folders(
         "hr": hr.relative_to(source).as_posix(),
         "lr": lr.relative_to(source).as_posix(),
     }
-    return corpus if split == "test" else corpus | {"split": split}
+    # BasicSR trains on the pairs as they are.
+    return corpus if split == "test" else corpus | {"split": split, "trust_alignment": True}
 
 
 def _check_pixels(section: Section) -> None:

@@ -41,9 +41,21 @@ def test_a_list_and_exclude_choose_among_pairs(tmp_path, caplog):
     listing = "1\\0 2 (8,8,3)\r\n1/2 2 (8,8,3)\r\n\r\n1/3\r\n9/9\r\n"
     (tmp_path / "list.txt").write_text(listing, encoding="utf-16")
     corpus = pairs(listed_in="list.txt", exclude=["1_3", "1_7"])
+    with pytest.raises(VSRError, match="lacks 1 of the 4 clips .* 9_9"):
+        readers.list_clips(corpus, tmp_path)
+    corpus = pairs(listed_in="list.txt", exclude=["1_3", "1_7", "9_9"])
     assert levels(corpus, tmp_path) == {"1_0": [10, 0], "1_2": [12, 2]}
-    assert "lacks 1 of the 4 clips" in caplog.text and "9_9" in caplog.text
-    assert "has no 1_7 to exclude" in caplog.text
+    assert "has no 1_7, 9_9 to exclude" in caplog.text
+
+
+@pytest.mark.parametrize("excluded", ["old_city", "old", "old/c*"])
+def test_a_listed_clip_may_be_excluded(tmp_path, excluded):
+    put(tmp_path, {"set/new/walk/1.png": (8, 0), "set/old/city/1.png": (8, 1)})
+    (tmp_path / "list.txt").write_text("new/walk\nold/city\n")
+    corpus = params.Footage(
+        kind="frames", source="set", split="test", listed_in="list.txt", exclude=[excluded]
+    )
+    assert [clip.name for clip in readers.list_clips(corpus, tmp_path)] == ["new_walk"]
 
 
 def test_a_list_of_other_clips_is_refused(tmp_path):

@@ -21,7 +21,6 @@ from pipelines.clips import matching, media, readers
 from pipelines.clips.store import Clip, Store
 from pipelines.evaluation import misalignment, results, shifts
 from pipelines.evaluation.given_pairs import IngestGiven
-from pipelines.params.alignment import Aligned
 from pipelines.restoring.external import checksums, conformance, lossy_codecs
 from pipelines.restoring.external.folder import Results
 from pipelines.support.disk import digests
@@ -263,7 +262,7 @@ def test_flat_folders_of_images(vsr, tmp_path, heights):
 
 
 @pytest.mark.parametrize("form", ["frames", "video"])
-def test_a_shifted_pair_is_reported_with_its_offset(tmp_path, form):
+def test_a_shifted_pair_is_refused_with_its_offset(tmp_path, form):
     truth = scenes(8)
     for folder, frames in (("HR", truth), ("LR", quartered(np.roll(truth, (2, -4), (0, 2))))):
         clip = put(tmp_path / folder / "a", frames)
@@ -271,12 +270,17 @@ def test_a_shifted_pair_is_reported_with_its_offset(tmp_path, form):
             run_ffmpeg("-i", clip / "%03d.png", "-c:v", "ffv1", clip.with_suffix(".mkv"))
             shutil.rmtree(clip)
     _, clip = ingested(*pairs(tmp_path))
-    told, advice = misalignment.warnings([clip], "LR frames", Aligned(), "corpora.mine")
-    assert told == "the LR frames of a seem to be 2 frames late and 4 pixels too far left."
-    assert "`offset: {frames: 2, right: -4}` in corpora.mine" in advice
+    corpus = params.Pairs(kind="pairs", source=".", hr="HR", lr="LR")
+    with pytest.raises(VSRError) as refusal:
+        misalignment.check_pairs([clip], corpus, "mine")
+    assert str(refusal.value).startswith(
+        "corpora.mine: the LR frames of a seem to be 2 frames late and 4 pixels too far left: "
+        "set `offset: {frames: 2, right: -4}`, or add `trust_alignment: true`"
+    )
     (aligned,) = pairs(tmp_path, offset={"frames": 2, "right": -4})
     _, clip = ingested(aligned)
-    assert clip.frames == 6 and not misalignment.warnings([clip], "LR frames", Aligned(), "mine")
+    misalignment.check_pairs([clip], corpus, "mine")
+    assert clip.frames == 6
 
 
 @pytest.mark.parametrize("late", [0, 1])
@@ -308,16 +312,11 @@ def test_pairs_of_other_lengths_and_sizes_take_the_keys_that_their_errors_advise
     assert ingested((lr, hr))[1].attributes.parameters["crop"] == [64, 72]
 
 
-def test_guesses_about_pairs_are_announced(tmp_path, caplog):
+def test_guesses_about_the_colours_of_pairs_are_announced(tmp_path, caplog):
     film(tmp_path / "HR" / "a.mp4", 2, "64x48", rate=25)
     film(tmp_path / "LR" / "a_x4.mp4", 2, "16x12", rate=30)
     pairs(tmp_path)
-    for guess in (
-        "a_x4 with a",
-        "read as bt601, by its size (set it with `matrix`)",
-        "30 and 25 per second",
-    ):
-        assert guess in caplog.text
+    assert "read as bt601, by its size (set it with `matrix`)" in caplog.text
 
 
 def test_all_bad_clips_of_a_corpus_are_named_at_once(tmp_path):

@@ -176,14 +176,12 @@ def test_an_augmentation_beside_another_difference_is_other_data():
         checked(with_training(reverse=True))
 
 
-def test_options_that_only_one_side_of_another_training_has_are_named():
-    def forgotten(made):
-        loaded = checked(made)
-        return controls.forgotten_options(loaded, loaded.claims["width"])
-
+def test_options_that_only_one_side_of_another_training_has_are_refused():
     other_training, same_training = with_training(rate=0.5), tree()
-    assert not forgotten(other_training)
+    controls.check_options(checked(other_training))
     for made in other_training, same_training:
         del made["methods"]["basicvsr"]["wide"]["options"]
-    assert "options.channels" in forgotten(other_training)
-    assert not forgotten(same_training)
+    controls.check_options(checked(same_training))
+    loaded = checked(other_training)
+    with pytest.raises(VSRError, match="claims.width: .* only one sets .*options.channels"):
+        controls.check_options(loaded)

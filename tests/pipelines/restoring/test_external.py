@@ -228,6 +228,22 @@ def test_mistakes_in_params(vsr, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+def test_clips_that_were_wrongly_paired_are_refused_unless_they_are_trusted(tmp_path):
+    frames = TRUTH["a"]
+    put(tmp_path / "mine/GT/a", frames)
+    put(tmp_path / "mine/LQ/a_old", [resized(255 - frame, 0.25) for frame in frames])
+    corpora = {"mine": {"kind": "pairs", "source": "mine", "hr": "GT", "lr": "LQ"}}
+    project = workspace(tmp_path, corpora, {}, ["given"])
+    said = project.run("vsr", "repro", "given@mine", status=1, VSR_IN_PROCESS="1")
+    assert "corpora.mine: the LR frames of a " in said and "`trust_alignment: true`" in said
+    assert not (tmp_path / "data/lr/mine/given").exists()
+    file = tmp_path / "params.yaml"
+    file.write_text(file.read_text().replace('"lr": "LQ"', '"lr": "LQ", "trust_alignment": true'))
+    project.run("vsr", "repro", "given@mine", VSR_IN_PROCESS="1")
+    assert Store(tmp_path / "data/lr/mine/given").clip("a").frames == len(frames)
+
+
+@pytest.mark.slow
 @pytest.mark.timeout(1200)
 def test_pairs_results_and_a_command_in_one_table(tmp_path):
     rng = np.random.default_rng(0)

@@ -9,6 +9,7 @@ from pipelines.runtime import tracking
 from pipelines.runtime.hooks import report_state
 from pipelines.runtime.tracking import projects, runs
 from pipelines.runtime.tracking.connection import connect
+from pipelines.support.errors import VSRError
 
 
 def test_projects_keep_their_runs_and_aliases(empty, tmp_path, monkeypatch):
@@ -26,6 +27,8 @@ def test_projects_keep_their_runs_and_aliases(empty, tmp_path, monkeypatch):
         assert client.get_model_version_by_alias(model, "best-main").run_id == run.id
     (tmp_path / ".vsr-project").unlink()  # as in release 0.7
     assert list(tracking.find_runs("vsr/methods")) == [made["vsr"]]
+    with pytest.raises(VSRError, match="belongs to the project one: write a new name"):
+        tracking.Run.find_or_create(name="n", run_key="other", params={}, tags={}, inputs=[])
     assert runs.all_exist([made["two"].id])
     client.delete_run(made["two"].id)
     assert not runs.all_exist([run.id for run in made.values()])

@@ -52,6 +52,7 @@ def test_a_training_becomes_a_profile_corpora_an_experiment_and_a_test(imported)
     assert training.losses[0].code == "../Mini/basicsr/losses/cubic_loss.py:Cubic"
     assert training.schedule.code == "../Mini/basicsr/models/lr_scheduler.py:MultiStepRestartLR"
     corpus = loaded.corpora[loaded.experiments["tiny"].corpus]
+    assert corpus.trust_alignment and not loaded.corpora["held_out_x2"].trust_alignment
     assert (corpus.source, corpus.hr, corpus.lr) == ("../Mini/datasets/REDS", "sharp", "small/X2")
     assert (corpus.listed_in, corpus.exclude) == ("../Mini/clips.txt", ["000", "011", "015", "020"])
     assert loaded.tests.corpora["held_out_x2"].protocols == ["y_border2"]

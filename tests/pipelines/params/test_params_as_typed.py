@@ -12,7 +12,8 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.scheduler import readiness
 from pipelines.runtime.scheduler.plan import Times
 from pipelines.support.errors import VSRError
-from pipelines.workspace import creation, templates, yaml_editor
+from pipelines.workspace import costs, creation, templates, yaml_editor
+from tests.support import claims
 
 STARTER = creation.params_of(["starter"]).text
 OWN = "mine: {kind: frames, source: clips, split: train}"
@@ -143,6 +144,10 @@ def test_the_estimate_follows_the_length_of_a_training(tmp_path):
     Times(tmp_path / "times.json", {"train@a": 4}).record("train@a", 8)
     later = Times(tmp_path / "times.json", {"train@a": 400, "train@b": 40})
     assert later.expected(["train@a", "train@b", "ingest@c"]) == {"train@a": 800, "train@b": 80}
+    made = claims.tree(subject="steps")
+    made["methods"]["basicvsr"]["wide"]["training"]["iterations"] *= 100
+    work = costs.pixels(claims.checked(made))
+    assert work["train@wide_1"] == 100 * work["train@narrow_1"]
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from torch import Tensor
 
 import models
 from models import Network
+from models.native import routine
 from pipelines import weights
 from pipelines.evaluation.results import Timing
 from pipelines.params import Passes
@@ -107,6 +108,16 @@ def test_a_network_of_whole_clips(
         "float32",
     ) and found.hardware
     assert found.threads == torch.get_num_threads()
+
+
+def test_every_network_is_timed_without_the_native_kernels(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a network that cannot use them would seem slower than one with the same layers."""
+    network, with_kernels = Whole(), []
+    network.register_forward_pre_hook(lambda *_: with_kernels.append(routine._AVAILABLE))
+    monkeypatch.setattr(routine, "_AVAILABLE", True)
+    monkeypatch.setattr(measuring.networks, "load", lambda path: network)
+    found = measure(Path("checkpoint"), clip(), Passes(window=100, overlap=1), "cpu")
+    assert with_kernels and not any(with_kernels) and found.engine == "pytorch"
 
 
 @pytest.mark.parametrize(("per_frame", "passes"), [(2.0, [2, 2, 10, 10]), (100.0, [2, 2, 2])])

@@ -47,3 +47,18 @@ def test_only_recurrent_networks_get_one(hr: Store, lr: Store, name: str, recurr
     recipe = training(groups=[])
     task = Restoration(models.create(name), recipe, Stored(recipe, hr, lr))
     assert (LongClip.of(task) is not None) == recurrent
+
+
+class WithOwnLoss(models.Network):
+    """A user's recurrent network whose own loss needs the ground truth."""
+
+    name, scale, lookahead, needs_truth = "mine", 4, 0, True
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.layer = torch.nn.Conv2d(3, 48, 1)
+
+
+def test_a_users_network_gets_one_even_if_it_learns_from_the_truth(hr: Store, lr: Store) -> None:
+    recipe = training(groups=[])
+    assert LongClip.of(Restoration(WithOwnLoss(), recipe, Stored(recipe, hr, lr))) is not None

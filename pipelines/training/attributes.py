@@ -79,6 +79,18 @@ def needed_by(network: Network, recipe: Training, new_instance: Callable[[], Net
     return Needed(packed if has_effect else None, frozenset(of_last_clip))
 
 
+@torch.no_grad()
+def leaks_state(network: Network, recipe: Training) -> bool:
+    """Whether a plain loop gets other frames of a clip after a moving or a still clip than at first."""
+    with guard.without_undoing():
+        first = _restore(network, recipe, _FIRST)
+        for seed in _SECOND, _STILL:
+            _restore(network, recipe, seed)
+            if not results.agree(first, _restore(network, recipe, _FIRST), _device(network).type):
+                return True
+    return False
+
+
 def _probe(network: Network, recipe: Training) -> tuple[Any, set[str], set[str]]:
     """Restore two moving clips and a still one in turn, as a plain loop would.
 

@@ -45,6 +45,13 @@ def check(root: Path, outputs: Iterable[Path]) -> None:
         ownership.reserve(root, output, functools.partial(_recognise, root, output))
 
 
+def check_code(root: Path) -> None:
+    """Like `check` for the folder of the fingerprints, but without writing anything."""
+    folder = root / CODE
+    unknown = ownership.names_in(folder) - ownership.written(root, folder)
+    ownership.refuse(folder, unknown - _recognise(root, folder, unknown))
+
+
 def replaced_outputs(stage: Stage) -> list[Path]:
     """The outputs that one of our stages replaces as a whole; none for a stage of the user's.
 

@@ -18,6 +18,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from pipelines.runtime.dvc import lockfile, workspace_lock
+from pipelines.runtime.storage import user_files
 from pipelines.tools.migration import (
     dvc_config,
     finished_runs,
@@ -39,13 +40,14 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
         dry: only report the changes.
 
     Raises:
-        VSRError: a file of the workspace is invalid, in which case nothing has changed; or DVC or
-            MLflow fails, in which case the next call continues the migration.
+        VSRError: a file of the workspace is invalid or in the way, in which case nothing has
+            changed; or DVC or MLflow fails, in which case the next call continues the migration.
     """
     with nullcontext() if dry else workspace_lock.hold(root, "vsr migrate"):
         planned, backup = journal.unfinished(root) or (plan.make(root), None)
         if planned is None:
             return say("Nothing to do: this workspace is up to date.")
+        user_files.check_code(root)
         for line in ["Continuing an interrupted migration."] * bool(backup) + planned.changes:
             say(line)
         if dry:

@@ -15,7 +15,7 @@ import numpy as np
 
 from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
-from pipelines.evaluation import results
+from pipelines.evaluation import misalignment, results
 from pipelines.graph.kinds.ingest import HR
 from pipelines.graph.run import STAGE_CODE, hashes
 from pipelines.graph.stage_name import StageName
@@ -24,11 +24,15 @@ from pipelines.params.base import is_path
 from pipelines.runtime.dependencies import fingerprints, of_own_code, used_files
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.support import layout
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 
 _WRONG = digests.md5(b"a result that an earlier release got wrong")
 """A fingerprint's hash that no workspace has. It changes the run's key too, so nothing reuses it."""
+
+_TRIED_CLIP = (4, 64, 64)
+"""The frames, height and width of the clips on which a network is tried."""
 
 _SETS_UP = re.compile(r"__init__|__post_init__|_?(init|reset|load|make|build|set)(_.*)?|train|eval")
 """The methods that prepare an object, and are not called for each clip."""
@@ -56,14 +60,25 @@ def _is_wrong(
         corpus = loaded.corpora[stage.key]
         if stage.kind == "ingest" and _is_refused_today(folder, corpus, root):
             return True
+        if stage.kind == "given" and _is_misaligned(folder, corpus):
+            return True
         return _was_misread(folder, corpus, stage.kind, root)
     if stage.kind == "masks":
         return _has_other_weights(output, entry, root)
     if stage.kind == "measure" and stage.keys[0] in loaded.networks_tested:
         return _was_mistimed(output, has_priors=bool(loaded.priors_for(stage.keys[0])))
     if release is None and stage.kind in ("restore", "score"):
-        return _keeps_state(_sources_run_by(stage, root, loaded))
+        may_leak = _keeps_state(_sources_run_by(stage, root, loaded))
+        return may_leak and (stage.kind == "score" or not _is_independent(stage.keys[0], root))
     return False
+
+
+def _is_misaligned(folder: Path, corpus: params.Corpus) -> bool:
+    """Whether a store has supplied LR clips that are refused today; up to 0.10 they got a warning."""
+    if not isinstance(corpus, params.Pairs) or not (folder / MANIFEST).is_file():
+        return False
+    clips = list(Store(folder).clips.values())
+    return not corpus.trust_alignment and bool(misalignment.notes(clips, "LR frames"))
 
 
 def _is_refused_today(folder: Path, corpus: params.Corpus, root: Path) -> bool:
@@ -174,6 +189,19 @@ def _keeps_state(sources: Iterable[Path]) -> bool:
                 if is_called and any(map(_changes_self, ast.walk(node))):
                     return True
     return False
+
+
+def _is_independent(method: str, root: Path) -> bool:
+    """Whether a method's saved network is seen to restore a clip alike after other clips."""
+    from pipelines import networks  # these import torch, which takes seconds
+    from pipelines.training import attributes, saved_network
+    from pipelines.training.preflight import rehearsal
+
+    try:
+        network = networks.load(root / layout.TRAINED / method / saved_network.WEIGHTS)
+        return not attributes.leaks_state(network, rehearsal.any_recipe(network, _TRIED_CLIP))
+    except Exception:  # its weights are not here, or its code fails, which can raise anything
+        return False
 
 
 def _changes_self(node: ast.AST) -> bool:

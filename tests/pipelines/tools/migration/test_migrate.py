@@ -258,14 +258,42 @@ def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_network_whose_state_leaked_between_clips_is_tested_again(tmp_path):
+@pytest.mark.sampled(2)
+@pytest.mark.parametrize(
+    ("lines", "reason"),
+    [
+        (
+            "clip = self.last = clip + getattr(self, 'last', clip).mean()",
+            "the code of restore changed",
+        ),
+        ("self.last = clip", None),
+    ],
+)
+def test_a_network_is_tested_again_only_if_its_state_leaked_between_clips(tmp_path, lines, reason):
     root = unpack("be99a7e", tmp_path)
     forward = "def forward(self, clip):\n"
-    edit(root / "networks/tiny.py", forward, f"{forward}        self.last = clip\n")
+    edit(root / "networks/tiny.py", forward, f"{forward}        {lines}\n")
+    edit(
+        root / "recipes/methods.yaml",
+        "tiny:\n  quick:\n",
+        "tiny:\n  quick:\n    as_published: true\n",
+    )
     shutil.rmtree(root / ".dvc/cache")  # without it, the edit counts as the code that ran
-    assert "No finished training is outdated" in migrate(root)
+    # In a process of its own, since it imports the network.
+    said = subprocess.check_output([sys.executable, "-m", "vsr", "migrate"], cwd=root, text=True)
+    assert "No finished training is outdated" in said
     (cell,) = freshness.load_results(root)
-    assert cell.outdated == "the code of restore changed"
+    assert (cell.outdated or None) == reason
+
+
+def test_a_users_file_among_the_fingerprints_stops_the_migration_before_it_begins(tmp_path):
+    root = unpack("948ef3a", tmp_path)
+    (root / "data/code/notes.txt").write_text("mine")
+    before = contents(root)
+    with pytest.raises(VSRError, match="notes.txt"):
+        migrate(root)
+    assert before.items() <= contents(root).items()
+    assert not (root / ".vsr/before-migration").exists()
 
 
 @pytest.mark.slow

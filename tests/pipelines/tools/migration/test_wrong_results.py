@@ -109,3 +109,15 @@ def test_a_render_is_outdated_if_its_motion_vectors_do_not_fit(tmp_path, factor)
     store(tmp_path, "data/hr/own", "a")
     corpus = params.Footage(kind="gbuffers", source="clips", split="test")
     assert is_outdated(tmp_path, "ingest@own", "data/hr/own", corpus) == (factor == -1)
+
+
+@pytest.mark.parametrize(
+    ("found", "is_trusted", "is_wrong"),
+    [(True, None, True), (True, True, False), (False, None, False)],
+)
+def test_pairs_are_outdated_if_they_were_misaligned(tmp_path, found, is_trusted, is_wrong):
+    shift = {"frames": 1, "down": 0, "right": 0, "gain": 3.0}
+    store(tmp_path, "data/lr/own/given", "a", shift=shift if found else None)
+    (tmp_path / "set").mkdir()
+    corpus = params.Pairs(kind="pairs", source="set", hr="a", lr="b", trust_alignment=is_trusted)
+    assert is_outdated(tmp_path, "given@own", "data/lr/own/given", corpus) == is_wrong

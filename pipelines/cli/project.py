@@ -147,7 +147,7 @@ def repro(
         print()
         whole = not targets and not skip_missing  # then DVC has just compared every stage
         if whole:
-            cells = results.current(leaks.marked(results.load(root / layout.RESULTS), loaded))
+            cells = results.current(leaks.marked(results.load(root / layout.RESULTS), loaded, root))
         else:
             cells = _current(loaded, root)
         _show_answers(loaded, cells, root)

@@ -13,7 +13,7 @@ from PIL import Image
 
 from pipelines import params
 from pipelines.clips.store import Store
-from pipelines.evaluation import results
+from pipelines.evaluation import leaks, results
 from pipelines.runtime import tracking
 from tests.support import choices
 from tests.support.front_door import error
@@ -105,6 +105,7 @@ def test_one_folder_of_frames_is_divided_with_a_warning(tmp_path):
     store = Store(tmp_path / "study/data/hr/footage")
     np.testing.assert_array_equal(list(store.frames("frames@000036")), shot(1, 45)[36:])
     assert store.clip("frames@000036").attributes.split == "test"
+    assert leaks._divided_splits(tmp_path / "study", "footage") == {"validation", "test"}
 
 
 @pytest.mark.long

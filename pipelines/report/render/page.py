@@ -70,7 +70,7 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
     Raises:
         VSRError: a result is damaged.
     """
-    cells = leaks.marked(load(root / layout.RESULTS) if cells is None else cells, params)
+    cells = leaks.marked(load(root / layout.RESULTS) if cells is None else cells, params, root)
     by_run = _psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
     with atomic_folder(root / layout.REPORT) as out:
         write(

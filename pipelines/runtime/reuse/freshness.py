@@ -36,7 +36,7 @@ def load_results(root: Path) -> list[Cell]:
         reason = "an earlier release made it, and `vsr migrate` has not run"
         return [cell.model_copy(update={"outdated": reason}) for cell in cells]
     root = root.resolve()
-    cells = leaks.marked(cells, params.load(root / "params.yaml"))
+    cells = leaks.marked(cells, params.load(root / "params.yaml"), root)
     today = workspace.today(root, workspace.FinishedWork(root))
     writers: dict[str, list[str]] = {}
     for stage, run in today.files.locked.items():

@@ -1,5 +1,6 @@
 """Footage that repeats a test or validation clip is not trained on, or else is not ranked."""
 
+import json
 import shutil
 
 import cv2
@@ -149,20 +150,28 @@ def test_a_training_waits_for_the_available_test_corpora_however_many_there_are(
     assert slot(made)[0] == {"data/hr"}
 
 
-@pytest.mark.parametrize("how", ["overlaps", "split"])
+@pytest.mark.parametrize("how", ["overlaps", "split", "video"])
 def test_a_network_that_may_have_seen_the_test_clips_gets_no_rank_verdict_or_alias(how, tmp_path):
     made = study(overlaps=["reds4"] if how == "overlaps" else None)
     if how == "split":
         made["corpora"]["reds4"] = made["corpora"]["mine"]
         made["tests"]["corpora"]["reds4"]["split"] = "train"
+    if how == "video":
+        excerpts = {"hold_out": {"test": 1}, "excerpts": {"frames": 9, "per_video": 8}}
+        made["corpora"]["reds4"] = made["corpora"]["mine"] | excerpts
+        for name in WIDE:
+            made["experiments"][name] |= {"corpus": "reds4"}
+        record = {"clips": {"holiday@000630": "test"}, "videos": [{"name": "holiday"}]}
+        (tmp_path / "splits").mkdir()
+        (tmp_path / "splits/reds4.json").write_text(json.dumps(record))
     loaded = with_fine_tuning(made)
     scores = {"bicubic": 20, "tuned": 40} | dict.fromkeys(NARROW, 25) | dict.fromkeys(WIDE, 30)
     for method, value in scores.items():
         write(tmp_path, method, [value, value + 1, value + 2], corpus="reds4")
-    cells = leaks.marked(results.load(tmp_path / "results"), loaded)
+    cells = leaks.marked(results.load(tmp_path / "results"), loaded, tmp_path)
 
-    honest = ["bicubic", *NARROW] if how == "overlaps" else ["bicubic"]
-    winner = "narrow_1" if how == "overlaps" else "bicubic"
+    honest = ["bicubic"] if how == "split" else ["bicubic", *NARROW]
+    winner = "bicubic" if how == "split" else "narrow_1"
     assert sorted(method for method, _, _ in gains.of_cells(loaded, cells)) == honest
     ((ranking,),) = answer.by_metric(loaded, cells, fewest=1)
     assert ranking.best.method == winner

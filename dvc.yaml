@@ -1,6 +1,7 @@
 # The stage graph, generated from the declarations in pipelines/graph/kinds.
 # It iterates over cells.json, which is generated from params.yaml, so new entries need no change here.
 # DVC has no optional dependencies. A stage that lacks one which is marked "if any" repeats another.
+# A stage's params are those of params.yaml and the recipes. cells.json has a copy of those that a comparison generates.
 
 vars:
   - cells.json:graph
@@ -135,8 +136,8 @@ stages:
       desc: LR clips of ${item.corpus} under ${item.degradation}
       cmd: python -m stages.degrade --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
       params:
-        - recipes/degradations.yaml:
-            - ${item.degradation}
+        - ${item.recipes}:
+            - ${item.recipe}
       deps:
         - data/hr/${item.corpus}
         - data/code/recipes/${item.degradation}.json
@@ -150,8 +151,9 @@ stages:
       desc: segment masks of ${item.frames}
       cmd: python -m stages.masks --masks ${key}${item.options}
       params:
-        - priors.${item.prior}
-        - ${item.entry} # its entry of `masks`, if any
+        - ${item.params}:
+            - priors.${item.prior}
+            - ${item.entry} # its entry of `masks`, if any
       deps:
         - data/${item.frames}
         - data/code/priors/${item.prior}.json # its folder of weights, if any
@@ -165,8 +167,9 @@ stages:
       desc: optical flow of ${item.frames}
       cmd: python -m stages.flows --flows ${key}${item.options}
       params:
-        - priors.${item.prior}
-        - ${item.entry} # its entry of `flows`, if any
+        - ${item.params}:
+            - priors.${item.prior}
+            - ${item.entry} # its entry of `flows`, if any
       deps:
         - data/${item.frames}
         - data/code/stages/flows.json
@@ -194,7 +197,8 @@ stages:
       desc: ${item.network} ${key} for methods to start from, trained here or published
       cmd: python -m stages.start --start ${key}${item.options}
       params:
-        - starts.${key}
+        - ${item.params}:
+            - starts.${key}
       deps:
         - data/hr/${item.corpus}
         - data/truth/${item.corpus}
@@ -215,7 +219,8 @@ stages:
       desc: ${item.first} and ${item.second} in one folder, to start from both
       cmd: python -m stages.join --join ${key}
       params:
-        - joins.${key}
+        - ${item.params}:
+            - joins.${key}
       deps:
         - data/trained/${item.first}
         - data/trained/${item.second}
@@ -229,8 +234,9 @@ stages:
       desc: ${item.start} with its latents of ${item.corpus} under ${item.degradation}, to train a decoder from
       cmd: python -m stages.latents --latents ${key}${item.options}
       params:
-        - latents.${key}
-        - ${item.prompt} # if any
+        - ${item.params}:
+            - latents.${key}
+            - ${item.prompt} # if any
       deps:
         - data/lr/${item.corpus}/${item.degradation}
         - ${item.priors[0]} # its priors, if any
@@ -249,8 +255,9 @@ stages:
       cmd: python -m stages.externals.tool --method ${key}
       always_changed: true # only some entries have a folder of results; unchanged checksums make nothing stale
       params:
-        - externals.${key}
-        - tests
+        - ${item.params}:
+            - externals.${key}
+            - tests
       deps:
         - data/code/stages/externals.tool.json
       outs:
@@ -259,26 +266,41 @@ stages:
   train:
     foreach: ${graph.train}
     do:
-      desc: ${item.method} (${item.profile}) trained on ${item.corpus}, ${item.degradation}
+      desc: ${item.method} (${item.profile}) trained on ${item.trained_on}
       cmd: python -m stages.train --experiment ${key}${item.options}
       params:
-        - experiments.${key}
-        - ${item.prompt} # if any
-        - recipes/methods.yaml:
-            - ${item.method}.${item.profile}
+        - ${item.params}:
+            - experiments.${key}
+            - ${item.prompt} # if any
+        - ${item.recipes}:
+            - ${item.recipe}
       deps:
         - data/hr/${item.corpus}
-        - ${item.lr} # the stored LR clips, if any
-        - ${item.priors[0]} # its priors, if any
-        - ${item.priors[1]}
-        - ${item.priors[2]}
-        - ${item.priors[3]}
-        - ${item.checkpoint} # the network that it starts from, if any
-        - ${item.held_out[0]} # other corpora whose test or validation clips it must not repeat, if any
-        - ${item.held_out[1]}
-        - ${item.held_out[2]}
-        - ${item.held_out[3]}
-        - ${item.held_out[4]}
+        - ${item.reads[0]} # its LR clips, priors, initial checkpoint and further corpora, if any
+        - ${item.reads[1]}
+        - ${item.reads[2]}
+        - ${item.reads[3]}
+        - ${item.reads[4]}
+        - ${item.reads[5]}
+        - ${item.reads[6]}
+        - ${item.reads[7]}
+        - ${item.reads[8]}
+        - ${item.reads[9]}
+        - ${item.reads[10]}
+        - ${item.reads[11]}
+        - ${item.reads[12]}
+        - ${item.reads[13]}
+        - ${item.reads[14]}
+        - ${item.reads[15]}
+        - ${item.reads[16]}
+        - ${item.reads[17]}
+        - ${item.reads[18]}
+        - ${item.reads[19]}
+        - ${item.reads[20]}
+        - ${item.reads[21]}
+        - ${item.reads[22]}
+        - ${item.reads[23]}
+        - ${item.reads[24]}
         - data/code/networks/${item.method}.json
         - data/code/profiles/${item.method}.${item.profile}.json
         - data/code/stages/train.json
@@ -291,9 +313,10 @@ stages:
       desc: ${item.method}, in closed form or with pretrained weights
       cmd: python -m stages.adopt --baseline ${key}
       params:
-        - baselines.${key}
-        - recipes/methods.yaml:
-            - ${item.method}.${item.profile}
+        - ${item.params}:
+            - baselines.${key}
+        - ${item.recipes}:
+            - ${item.recipe}
       deps:
         - data/code/networks/${item.method}.json
         - data/code/profiles/${item.method}.${item.profile}.json
@@ -308,9 +331,10 @@ stages:
       desc: ${item.corpus} under ${item.degradation} restored by ${item.method}
       cmd: python -m stages.${item.module} --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}${item.options}
       params:
-        - tests.corpora.${item.corpus}.split
-        - ${item.settings} # the network's passes, or the entry of another tool
-        - ${item.prompt} # if any
+        - ${item.params}:
+            - tests.corpora.${item.corpus}.split
+            - ${item.settings} # the network's passes, or the entry of another tool
+            - ${item.prompt} # if any
       deps:
         - data/hr/${item.corpus}
         - data/lr/${item.corpus}/${item.degradation}
@@ -329,7 +353,8 @@ stages:
       desc: scores of ${item.method} on ${item.corpus} under ${item.degradation}
       cmd: python -m stages.score --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
       params:
-        - tests.corpora.${item.corpus}
+        - ${item.params}:
+            - tests.corpora.${item.corpus}
       deps:
         - data/hr/${item.corpus}
         - data/lr/${item.corpus}/${item.degradation}
@@ -346,8 +371,9 @@ stages:
       desc: cost of ${item.method} on ${item.corpus}
       cmd: python -m stages.${item.module} --method ${item.method} --corpus ${item.corpus}${item.options}
       params:
-        - tests.corpora.${item.corpus}.split
-        - ${item.settings} # the network's passes, or the entry of another tool
+        - ${item.params}:
+            - tests.corpora.${item.corpus}.split
+            - ${item.settings} # the network's passes, or the entry of another tool
       deps:
         - data/hr/${item.corpus}
         - ${item.tested} # the network, or the checksums of another tool

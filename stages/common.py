@@ -20,7 +20,7 @@ from pipelines.graph.study import Study
 from pipelines.own_code import observed
 from pipelines.runtime import keyed_code
 from pipelines.runtime.dependencies import our_code, snapshots
-from pipelines.runtime.dvc import lineage
+from pipelines.runtime.dvc import cells_file, lineage
 from pipelines.runtime.hooks import hook
 from pipelines.runtime.storage import integrity, unrecorded, user_files
 from pipelines.support import checkout
@@ -194,6 +194,7 @@ def begin(job: Job) -> lineage.Stage:
     name = job.kind.stage(job.entry.key)
     if "DVC_STAGE" not in os.environ:  # started by hand, so nothing has prepared the workspace
         hook.prepare(ROOT, ["repro", "--single-item", name])
+    cells_file.refresh_params(ROOT, job.kind, job.entry, job.loaded)
     stage = keyed_code.enter(name, ROOT, _params_at_start or snapshots.settings_of(ROOT), STARTED)
     _begun.append(stage)
     integrity.check_inputs(ROOT, stage.inputs)

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Sequence
 from functools import partial
 
+from pipelines.graph.kinds.guidance import PRIORS
 from pipelines.graph.kinds.train import TRAIN
 from pipelines.params.methods import SCRATCH
+from pipelines.params.overlaps import qualified
 from pipelines.runtime import placement
 from pipelines.runtime.tracking.priors import learnt_with
 from pipelines.support import layout
-from pipelines.support.console.notes import show
+from pipelines.support.console.notes import Note, show
 from pipelines.training import left_out, saved_network
 from pipelines.training.batches.shots import cuts_to_avoid
 from pipelines.training.experiment import Setup
@@ -33,7 +36,12 @@ def run(job: Job) -> None:
         placement.on_worker(partial(setup.adopt_start, stage.run_key))
         return end(stage)
     frozen = objective.backbones(training.losses)  # fails here if their weights are missing
-    cuts, cut_notes = cuts_to_avoid(loaded, experiment.corpus, training, job.root / layout.HR)
+    cuts: dict[str, Sequence[int]] = {}
+    cut_notes: list[Note] = []
+    for corpus in experiment.corpora:
+        found, notes = cuts_to_avoid(loaded, corpus, training, job.root / layout.HR)
+        cuts |= {qualified(corpus, clip, experiment.corpora): found[clip] for clip in found}
+        cut_notes += notes
     show(cut_notes)
     is_foreign = placement.is_foreign(experiment.method)
     with placement.one_connection():
@@ -43,12 +51,11 @@ def run(job: Job) -> None:
             log.info("%s: %s", name, record["notes"][0])  # what was loaded, and what was not
         record = left_out.recorded(record, repeats)
         record["frozen"] = frozen
-        priors = [
-            learnt_with(prior, job.root / store, loaded)
-            for prior, store in zip(
-                loaded.priors_for(name), job.entry.values["priors"], strict=True
-            )
-        ]
+        corpus, degradation = experiment.pairs[0]  # one model has made the priors of all pairs
+        priors = []
+        for prior in loaded.priors_for(name):
+            store = PRIORS.at(prior=prior, corpus=corpus, degradation=degradation)
+            priors.append(learnt_with(prior, job.root / store, loaded))
         if priors:
             record["prior"] = saved_network.join_priors(priors)
 

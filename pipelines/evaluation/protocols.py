@@ -287,8 +287,8 @@ def check(params: Params) -> None:
                 raise VSRError(
                     "the corpus has no ground truth: add a metric that needs none, such as niqe."
                 )
-    for experiment in params.experiments.values():
-        training = params.methods[experiment.method][experiment.profile].training
+    for key, experiment in params.experiments.items():
+        training = params.profile_of(key).training
         if training and training.validate_by and training.validate_by not in params.metrics:
             with _prefix_errors(f"`validate_by` of {experiment.method}.{experiment.profile}"):
                 metrics.get(training.validate_by)

@@ -40,16 +40,16 @@ Content = Clips | str
 """What a stage reads of one input: clips, or a digest of anything else."""
 
 
-def combined(priors: Sequence[Content]) -> Content:
-    """The content of a method's priors as one: each clip that all have, with all of its digests.
+def combined(contents: Sequence[Content]) -> Content:
+    """The stores of one corpus as one content: each clip that all have, with all of its digests.
 
-    A single prior stays as it is. If the clips of one are not known, the result is a single digest.
+    A single store stays as it is. If the clips of one are not known, the result is a single digest.
     """
-    if len(priors) == 1:
-        return priors[0]
-    stores = [prior for prior in priors if not isinstance(prior, str)]
-    if len(stores) < len(priors):
-        return digests.of_text(json.dumps(priors))
+    if len(contents) == 1:
+        return contents[0]
+    stores = [each for each in contents if not isinstance(each, str)]
+    if len(stores) < len(contents):
+        return digests.of_text(json.dumps(contents))
     clips = {}
     for name, clip in stores[0].items():
         if all(name in store for store in stores):

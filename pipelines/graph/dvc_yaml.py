@@ -5,8 +5,9 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
+from pipelines.graph import generated_params
 from pipelines.graph.kind import Input, Output, Param, StageKind
 from pipelines.graph.kinds import preflight, report
 from pipelines.graph.registry import all_kinds
@@ -19,17 +20,29 @@ _HEADING = """\
 # The stage graph, generated from the declarations in pipelines/graph/kinds.
 # It iterates over cells.json, which is generated from params.yaml, so new entries need no change here.
 # DVC has no optional dependencies. A stage that lacks one which is marked "if any" repeats another.
+# A stage's params are those of params.yaml and the recipes. cells.json has a copy of those that a comparison generates.
 """
 
 
-def graph(study: Study | None) -> dict[str, dict[str, Mapping[str, object]]]:
-    """The values of each stage of a study, by kind and key. Without a study, no kind has a stage."""
-    maps: dict[str, dict[str, Mapping[str, object]]] = {}
+def cells(study: Study | None) -> dict[str, Any]:
+    """What dvc.yaml reads of cells.json. Without a study, no kind has a stage.
+
+    `graph` has the values of each stage, by kind and key. The other keys are `generated_params`.
+    """
+    graph: dict[str, dict[str, Mapping[str, object]]] = {}
+    generated: dict[str, Any] = {}
     for kind in all_kinds().values():
-        if kind.entries:
-            entries = kind.entries(study) if study else ()
-            maps[kind.name] = {entry.key: kind.item(entry) for entry in entries}
-    return maps
+        if not kind.entries:
+            continue
+        graph[kind.name] = {}
+        for entry in kind.entries(study) if study else ():
+            item = kind.item(entry)
+            if study and kind.may_be_generated:
+                places, copied = generated_params.locate(kind, entry, study.loaded)
+                item |= places
+                generated |= copied
+            graph[kind.name][entry.key] = item
+    return {"graph": graph, **generated_params.nested(generated)}
 
 
 def text(python: str = checkout.PLAIN) -> str:
@@ -68,15 +81,7 @@ def _body(kind: StageKind, python: str) -> Iterator[str]:
         yield _commented("always_changed: true", kind.always_changed)
     if kind.params:
         yield "params:"
-    for param in _one_per_slot(kind.params):
-        if param.slot:
-            yield _commented(f"  - ${{item.{param.slot}}}", param.comment)
-        elif param.file == "params.yaml" and param.key:
-            yield _commented(f"  - {param.key}", param.comment)
-        else:
-            yield _commented(f"  - {param.file}:", param.comment)
-            if param.key:
-                yield f"      - {param.key}"
+    yield from _located_params(kind) if kind.may_be_generated else _written_params(kind)
     inputs = [*kind.inputs, kind.own_code] if kind.own_code else kind.inputs
     if inputs:
         yield "deps:"
@@ -86,6 +91,31 @@ def _body(kind: StageKind, python: str) -> Iterator[str]:
         yield "outs:"
     for output in kind.outputs:
         yield from _output(output)
+
+
+def _written_params(kind: StageKind) -> Iterator[str]:
+    for param in _one_per_slot(kind.params):
+        if param.file == "params.yaml" and param.key:
+            yield _commented(f"  - {_key(param)}", param.comment)
+        else:
+            yield _commented(f"  - {param.file}:", param.comment)
+            if param.key:
+                yield f"      - {param.key}"
+
+
+def _located_params(kind: StageKind) -> Iterator[str]:
+    """The params of a kind whose entries name their files; see `generated_params.py`."""
+    plain = [param for param in _one_per_slot(kind.params) if param.file == "params.yaml"]
+    if plain:
+        yield "  - ${item.params}:"
+    for param in plain:
+        yield _commented(f"      - {_key(param)}", param.comment)
+    if any(param.file != "params.yaml" for param in kind.params):
+        yield from ("  - ${item.recipes}:", "      - ${item.recipe}")
+
+
+def _key(param: Param) -> str:
+    return f"${{item.{param.slot}}}" if param.slot else str(param.key)
 
 
 def _one_per_slot(declared: Iterable[Declared]) -> Iterator[Declared]:

@@ -21,10 +21,11 @@ from typing import Any
 from pipelines.degradations.steps.codec import Codec
 from pipelines.graph import settings
 from pipelines.graph.contents import Clips, Content, Contents, StoredClip, combined
-from pipelines.graph.kind import Read, Splits, StageKind, Unit
+from pipelines.graph.kind import Input, Read, Splits, StageKind, Unit
 from pipelines.graph.registry import kind_of, kind_of_module, kind_of_run
 from pipelines.graph.run import OWN_METRIC, Run, folder_of, is_fingerprint
 from pipelines.params.degradations import step_classes
+from pipelines.params.overlaps import qualified
 from pipelines.support import layout
 from pipelines.support.console.notes import briefly
 from pipelines.support.disk import digests
@@ -179,11 +180,13 @@ class Keys:
         if declared.read is Read.REPEATS:
             return {}
         if declared.read is Read.CLIPS:
+            alike = self._stores_like(run, declared)
+            clips = _of_all({each: self._store(run, role, run.deps[each]) for each in alike})
             if role == layout.HR and "captions" in run.listed("text"):
-                captions = _read_by(run, self.contents.captions(md5))
-                if captions:
-                    return {role: self._store(run, role, md5), CAPTIONS: captions}
-            return {role: self._store(run, role, md5)}
+                texts = {each: self.contents.captions(run.deps[each]) for each in alike}
+                if captions := _read_by(run, _of_all(texts)):
+                    return {role: clips, CAPTIONS: captions}
+            return {role: clips}
         if declared.read is Read.PRIORS:
             return {PRIOR: self._priors(run)}
         if declared.read is Read.NETWORK:
@@ -194,13 +197,18 @@ class Keys:
 
     def _priors(self, run: Run) -> Content:
         """The clips that a run reads of its priors, as one content."""
-        stores = []
+        stores: dict[str, Content] = {}
         for name in run.listed("priors"):
-            for path, md5 in run.deps.items():
+            for path, md5 in sorted(run.deps.items()):
                 if path.startswith(f"{layout.PRIORS}/{name}/"):
                     clips = self.contents.clips(md5)
-                    stores.append(md5 if clips is None else clips)
-        return _read_by(run, combined(stores))
+                    stores[path] = md5 if clips is None else clips
+        return _read_by(run, _of_all(stores))
+
+    def _stores_like(self, run: Run, declared: Input) -> list[str]:
+        """The sorted paths of a run's inputs that fit one declaration. Only a mix has several."""
+        kind = kind_of_run(run)
+        return [path for path in sorted(run.inputs) if kind.input_at(path, run) == declared]
 
     def _store(self, run: Run, role: str, md5: str) -> Content:
         """The clips that a run reads of the store with the hash `md5`; that hash if unknown."""
@@ -266,6 +274,26 @@ def _take_inherited_settings(code: dict[str, dict[str, str]]) -> dict[str, Any]:
     if text := code.get("profiles", {}).pop(settings.INHERITED_TRAINING, None):
         inherited["training"] = json.loads(text)
     return inherited
+
+
+def _of_all(stores: Mapping[str, Content]) -> Content:
+    """The clips of some stores as one content, given the content of each by its path.
+
+    The stores of one corpus are `combined`. Clips of several corpora get their `qualified` names.
+    """
+    if len(stores) == 1:
+        return next(iter(stores.values()))
+    by_corpus: dict[str, list[Content]] = {}
+    for path, content in stores.items():
+        is_hr = folder_of(path) == layout.HR  # all other paths end with the degradation
+        by_corpus.setdefault(path.split("/")[-1 if is_hr else -2], []).append(content)
+    clips: dict[str, StoredClip] = {}
+    for corpus, contents in by_corpus.items():
+        content = combined(contents)
+        if isinstance(content, str):
+            return combined(list(stores.values()))
+        clips |= {qualified(corpus, name, by_corpus): clip for name, clip in content.items()}
+    return clips
 
 
 def _read_by(run: Run, content: Content) -> Content:

@@ -227,6 +227,8 @@ class StageKind:
     """Lists its stages, which are written to cells.json. None for a single stage."""
 
     params: tuple[Param, ...] = ()
+    may_be_generated: bool = False
+    """Whether a comparison can generate its params. Its entries then say which file has them."""
     options: tuple[str, ...] = ()
     """The further options of its command that change its result. An entry has them in `options`."""
     selectors: tuple[str, ...] = ()
@@ -296,7 +298,7 @@ class StageKind:
         """The declaration of a run's input. All bytes count of one that is not declared."""
         fitting = _closest(path, self.inputs, lambda each: each.path)
         if len(fitting) > 1 and fitting[0].role:
-            (entry,) = run.params["params.yaml"].values()
+            (entry,) = run.values_of("params.yaml").values()
             fitting = [each for each in fitting if path.endswith(f"/{entry[each.role]}")]
         return fitting[0] if fitting else Input(path)
 

@@ -8,7 +8,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from pipelines.params import FILES
 from pipelines.support import layout
+from pipelines.support.checkout import CELLS
 
 CODE = Path(layout.CODE)
 """The folder with the fingerprints, through which DVC sees code."""
@@ -57,6 +59,20 @@ class Run:
                 fingerprint = path.removeprefix(STAGE_CODE).removesuffix(".json")
                 return fingerprint.partition("@")[0]  # `score@<corpus>` is a `score`
         return FOREIGN
+
+    def values_of(self, file: str) -> dict[str, Any]:
+        """The values of params.yaml or of a recipe file that it depends on, by dotted key.
+
+        They include those that cells.json holds in place of that file, because no user wrote them.
+        """
+        values = dict(self.params.get(file, {}))
+        for key, value in self.params.get(CELLS.name, {}).items():
+            section, _, inner = key.partition(".")
+            if section in FILES and FILES[section].as_posix() == file:
+                values[inner] = value
+            elif section not in FILES and file == "params.yaml":
+                values[key] = value
+        return values
 
     @property
     def inputs(self) -> list[str]:

@@ -61,12 +61,12 @@ def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDef
         return {"command": run.command, **_flatten(run.params)}
     kind = kind_of_run(run)
     settings: Settings = {}
-    for key, value in run.params.get("params.yaml", {}).items():
+    for key, value in run.values_of("params.yaml").items():
         settings |= _settings_of_param(kind.param_at(key), key, value, run)
-    for name, steps in run.params.get(_DEGRADATIONS, {}).items():
+    for name, steps in run.values_of(_DEGRADATIONS).items():
         settings["steps"] = _canonical(params.Recipe, steps)
         settings["name"] = name  # it seeds the random draws
-    for key, profile in run.params.get(METHODS, {}).items():
+    for key, profile in run.values_of(METHODS).items():
         method = key.partition(".")[0]
         # The profile comes first, so that an experiment's seed replaces its own.
         settings = _settings_of_profile(method, {**profile}, inherited, option_defaults) | settings
@@ -80,7 +80,7 @@ def naming(run: Run) -> Settings:
     """The params that only name or select a run's inputs, and that `effective` therefore omits."""
     kind = kind_of_run(run)
     names: Settings = {}
-    for key, value in run.params.get("params.yaml", {}).items():
+    for key, value in run.values_of("params.yaml").items():
         param = kind.param_at(key)
         if param.reduce:
             names[key] = value
@@ -101,7 +101,7 @@ def idle(values: Mapping[str, Any], prefix: str = "training.") -> set[str]:
 
 def tested_split(run: Run) -> str | None:
     """The only split that a run reads; None if it reads all clips."""
-    for key, value in run.params.get("params.yaml", {}).items():
+    for key, value in run.values_of("params.yaml").items():
         if key.startswith("tests.corpora."):
             if key.endswith(".split") and isinstance(value, str):
                 return value

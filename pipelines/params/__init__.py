@@ -4,12 +4,13 @@ The file is validated before any work starts. No default here changes a result: 
 every value that DVC has to track. Map keys become names of stages, folders and MLflow tags, so they
 are lower-case words joined by `_`.
 
-Read `Params` and `load` below first. `load` works in four steps:
+Read `Params` and `load` below first. `load` works in five steps:
 
 1. `yaml_files.py` reads params.yaml and the recipe files.
 2. `inheritance.py` completes the recipes that inherit from others.
 3. pydantic validates each entry, and `faults.py` turns its errors into sentences.
-4. `references.py` checks the names that entries use, and `controls.py` that claims are fair.
+4. `comparisons/` expands each comparison into ordinary entries.
+5. `references.py` checks the names that entries use, and `controls.py` that claims are fair.
 
 Most other files are the schema of one kind of entry, such as `corpora.py` or `methods.py`, built on
 the types of `base.py`. `cells.py` and `splits.py` derive from valid params which work is needed.
@@ -21,11 +22,14 @@ from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import Any, Literal, TypeVar
 
-from pydantic import ValidationError, field_validator
+from pydantic import PrivateAttr, ValidationError, field_validator
 
 from pipelines.params import faults, inheritance, references, yaml_files
 from pipelines.params.base import Name, Names, Split, Strict
 from pipelines.params.claims import Claim, Margin
+from pipelines.params.comparisons import expansion
+from pipelines.params.comparisons.expanded import Expanded
+from pipelines.params.comparisons.schema import Compared, Comparison
 from pipelines.params.corpora import (
     GIVEN,
     RENDERED,
@@ -138,6 +142,8 @@ class Params(Strict):
     """Like `masks`, for optical flow."""
     methods: dict[Name, dict[Name, Profile]]
     """The content of `recipes/methods.yaml`: the profiles of each network."""
+    comparisons: dict[Name, Comparison] = {}
+    """Sets of methods that are trained alike. Each becomes experiments, tests and a suite."""
     starts: dict[Name, Start] = {}
     """Initial checkpoints of parts: flow networks, autoencoders and pretrained pipelines."""
     joins: dict[Name, Join] = {}
@@ -154,7 +160,8 @@ class Params(Strict):
     metrics: dict[Name, OwnMetric] = {}
     """Your own metrics, which `tests` and `suites` name like the others."""
     tests: Tests
-    """The corpora and degradations to test on, and how each corpus is restored and scored."""
+    """The corpora and degradations to test on, and how each corpus is restored and scored. With
+    `comparisons`, the key is optional."""
     cells: Literal["all", "named"] | None = None
     """Which method is tested on which pair. By default, `all` methods are tested on all test pairs.
     With `named`, a method that a suite or claim lists is tested only on the pairs of those suites
@@ -167,6 +174,18 @@ class Params(Strict):
     margins: dict[str, Margin] = {}
     """For each metric, how much worse than the best method a faster one may score and still be
     recommended. By default only `psnr` has a margin, of 0.2 dB."""
+
+    _expanded: Expanded = PrivateAttr(default_factory=lambda: Expanded({}))
+
+    @property
+    def expanded(self) -> Expanded:
+        """The entries as they are written, together with those that `comparisons` generate."""
+        return self._expanded
+
+    @property
+    def compared(self) -> dict[str, Compared]:
+        """The tested experiments that `comparisons` generate, each with its place in the table."""
+        return self._expanded.compared
 
     @field_validator("methods", mode="before")
     @classmethod
@@ -221,9 +240,16 @@ class Params(Strict):
         return self.in_order_of_kinds(self.networks_tested[method].prior_names)
 
     def profile_of(self, method: str) -> Profile:
-        """The profile of an experiment or baseline."""
-        chosen = self.networks_tested[method]
-        return self.methods[chosen.method][chosen.profile]
+        """The profile of a baseline, or that of an experiment with its keys under `training`."""
+        chosen = self.experiments.get(method) or self.baselines[method]
+        profile = self.methods[chosen.method][chosen.profile]
+        return chosen.overridden(profile) if isinstance(chosen, Experiment) else profile
+
+    def profile_name(self, method: str) -> str:
+        """A name that only `profile_of(method)` has among the profiles of its network."""
+        chosen = self.experiments.get(method) or self.baselines[method]
+        is_overridden = isinstance(chosen, Experiment) and chosen.overrides
+        return f"{chosen.profile}@{method}" if is_overridden else chosen.profile
 
     @property
     def networks_tested(self) -> dict[str, Experiment | Baseline]:
@@ -232,8 +258,9 @@ class Params(Strict):
 
     @property
     def tested(self) -> dict[str, Experiment | Baseline | External]:
-        """All baselines, experiments and external methods by name."""
-        return {**self.baselines, **self.experiments, **self.externals}
+        """All baselines, external methods and tested experiments by name."""
+        tested = {name: each for name, each in self.experiments.items() if each.tested_under != []}
+        return {**self.baselines, **tested, **self.externals}
 
     def suite_of(self, claim: str) -> Suite:
         """Return the methods, test pairs and metric that a claim needs, as a suite.
@@ -299,12 +326,27 @@ def load(path: Path | None = None) -> Params:
             raise VSRError(f"{path.name}: {name!r} belongs in another file: move it to {file}.")
         tree[name] = yaml_files.read(path.parent / file)
     inheritance.add_defaults(tree["methods"], path.parent)
-    try:
-        params = Params.model_validate(tree)
-    except ValidationError as error:
-        raise VSRError(_faults(error, path)) from error
+    if tree.get("comparisons"):
+        tree["tests"] = _with_empty_defaults(tree.get("tests", {}))
+    params = _validate(tree, path)
+    expanded = Expanded(tree)
+    if params.comparisons:
+        expanded = Expanded.of(tree, expansion.expand(params, path.parent))
+        params = _validate(expanded.tree, path)
+    params._expanded = expanded
     references.check(params)
     return params
+
+
+def _with_empty_defaults(tests: object) -> object:
+    return {"corpora": {}, "degradations": [], **tests} if isinstance(tests, dict) else tests
+
+
+def _validate(tree: dict[str, Any], path: Path) -> Params:
+    try:
+        return Params.model_validate(tree)
+    except ValidationError as error:
+        raise VSRError(_faults(error, path)) from error
 
 
 def _check_version(tree: dict[str, object], path: Path) -> None:

@@ -32,6 +32,26 @@ def _check_unique(names: list[T]) -> list[T]:
 
 
 Names = Annotated[list[Name], AfterValidator(_check_unique)]
+
+
+def _sorted_or_single(names: str | tuple[str, ...]) -> str | tuple[str, ...]:
+    if isinstance(names, str):
+        return names
+    _check_unique(list(names))
+    return names[0] if len(names) == 1 else tuple(sorted(names))
+
+
+OneOrMore = Annotated[
+    Name | Annotated[tuple[Name, ...], Field(min_length=1)], AfterValidator(_sorted_or_single)
+]
+"""A name, or a list of several. Their order has no meaning, so they are sorted."""
+
+
+def as_list(names: str | tuple[str, ...]) -> list[str]:
+    """The names in a `OneOrMore`."""
+    return [names] if isinstance(names, str) else list(names)
+
+
 Term = Annotated[str, AfterValidator(lambda name: name.lower())]
 """A name that this project defines, in any case: `PSNR` means `psnr`."""
 Choices = Annotated[list[Term], Field(min_length=1), AfterValidator(_check_unique)]

@@ -68,7 +68,7 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
     restricted = {method for method, _, _ in named}
     cells = []
     for cell in product(loaded.tested, loaded.tests.corpora, loaded.tests.degradations):
-        is_wanted = cell in named or cell[0] not in restricted
+        is_wanted = (cell in named or cell[0] not in restricted) and _is_allowed(loaded, cell)
         if is_wanted or any(stage in targets for stage in _of_cell(cell)):
             cells.append(cell)
     tested = {cell[:2] for cell in cells}
@@ -78,6 +78,13 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
         if each in tested or each[0] not in restricted or f"measure@{'-'.join(each)}" in targets
     ]
     return Selection(cells, measured, _stores(loaded, cells, targets))
+
+
+def _is_allowed(loaded: Params, cell: Cell) -> bool:
+    """Whether the `tested_under` of a cell's method, if it has one, lists the cell's degradation."""
+    method, _, degradation = cell
+    allowed = loaded.experiments[method].tested_under if method in loaded.experiments else None
+    return allowed is None or degradation in allowed
 
 
 def possible_stores(loaded: Params) -> dict[str, str]:
@@ -167,8 +174,9 @@ def _readers(loaded: Params, cells: list[Cell]) -> Iterator[tuple[str, Pair, boo
     for join in loaded.joins.values():
         initial.update((join.first, join.second))
     for name, each in loaded.experiments.items():
-        trains = loaded.methods[each.method][each.profile].training is not None
-        yield name, (each.corpus, each.degradation), trains or name in initial
+        trains = loaded.profile_of(name).training is not None
+        for pair in each.pairs:
+            yield name, pair, trains or name in initial
 
 
 def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict[str, Split | None]:
@@ -179,7 +187,7 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
     possible = possible_stores(loaded)
     priors = prior_stages(loaded)
     computing = {(each.prior, each.corpus, each.degradation): name for name, each in priors.items()}
-    taken = {name: loaded.priors_for(name) for name in loaded.tested}
+    taken = {name: loaded.priors_for(name) for name in (*loaded.networks_tested, *loaded.externals)}
     # For each stage that is read: whether any reader needs all of its splits.
     whole = dict.fromkeys(targets, True)
 

@@ -71,7 +71,7 @@ def settings(params: Params, name: str) -> Settings:
     entry = params.experiments.get(name) or params.baselines.get(name)
     if entry is None:
         return {}
-    profile = params.methods[entry.method][entry.profile]
+    profile = params.profile_of(name)
     prior = params.priors_for(name) if isinstance(entry.prior, list) else entry.prior
     own: Settings = {"method": entry.method, "prior": prior}
     own |= profile.model_dump(mode="json", exclude={"training", "as_published"})
@@ -198,7 +198,7 @@ def _describe_key(params: Params, key: str, tested: Any, control: Any) -> list[s
     local_key = _ANCESTORS.sub("", key)
     if local_key == "prior":
         return whole + _describe_priors(params, key, tested or NO_PRIOR, control or NO_PRIOR)
-    if local_key == "degradation":
+    if local_key == "degradation" and isinstance(tested, str) and isinstance(control, str):
         recipes = [params.recipes.get(name, []) for name in (tested, control)]
         tested_steps, control_steps = (to_jsonable_python(recipe) for recipe in recipes)
         return whole + _describe_entries(key, tested_steps, control_steps)

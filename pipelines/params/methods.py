@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Container
+from itertools import product
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import (
@@ -21,10 +22,12 @@ from pipelines.params.base import (
     Choices,
     Name,
     Names,
+    OneOrMore,
     Seed,
     Split,
     Strict,
     Term,
+    as_list,
     check_sha256,
     optional,
 )
@@ -191,6 +194,9 @@ class Training(Schedule, Losses):
     degradation: Recipe | None = None
     """Degrade HR crops by these steps in every training step, instead of reading LR clips. If the
     bicubic step has a range of scales, one scale is drawn per training step."""
+    samples_after: PositiveInt | None = optional()
+    """Begin with the samples that follow those of so many steps. A second stage of training then
+    continues the samples of the first, and does not repeat them."""
     drop_frames: bool | None = optional()
     """Train a network that multiplies the frame rate on stored LR clips that have all frames. It
     is fed every n-th frame of each sample, where n is its factor."""
@@ -489,10 +495,15 @@ class Experiment(MethodProfile):
     as in `[sam, raft]`. `start` names the initial checkpoint (a start, join, latents, baseline or
     another experiment), or is `scratch` for random weights. `seed` replaces the seed of the
     profile. Experiments that differ only in their seed count as repetitions of one experiment.
+
+    `corpus` and `degradation` may be lists. The network then learns every clip under every
+    degradation. Each sample has one degradation, and all are equally likely.
     """
 
-    corpus: Name
-    degradation: Name
+    model_config = ConfigDict(serialize_by_alias=True)
+
+    corpus: OneOrMore
+    degradation: OneOrMore
     prior: PriorNames = NO_PRIOR
     start: Name = SCRATCH
     seed: Seed | None = None
@@ -503,6 +514,43 @@ class Experiment(MethodProfile):
     """Corpora whose test and validation clips it may be trained on, if a paper's protocol needs that.
     Its scores on them get no rank and no verdict, nor do those of networks that start from it. By
     default, each training clip that repeats a test or validation clip is left out."""
+    overrides: dict[str, Any] | None = Field(
+        default=None, alias="training", exclude_if=lambda value: value is None
+    )
+    """Keys that replace those of the profile's `training`, as in `{iterations: 500}`."""
+    tested_under: Names | None = optional()
+    """The only degradations under which it is tested. With `[]`, it is not tested at all, which
+    suits a first stage of training."""
+
+    @property
+    def corpora(self) -> list[str]:
+        """The names under `corpus`."""
+        return as_list(self.corpus)
+
+    @property
+    def degradations(self) -> list[str]:
+        """The names under `degradation`."""
+        return as_list(self.degradation)
+
+    @property
+    def pairs(self) -> list[tuple[str, str]]:
+        """Each (corpus, degradation) that it is trained on."""
+        return list(product(self.corpora, self.degradations))
+
+    @property
+    def trained_on(self) -> str:
+        """Its pairs as text, such as `reds/bi_x4` or `reds+own/bd_x4+bi_x4`."""
+        return f"{'+'.join(self.corpora)}/{'+'.join(self.degradations)}"
+
+    def overridden(self, profile: Profile) -> Profile:
+        """Return a profile with the keys of this experiment's `training`.
+
+        It is then no longer `as_published`. Raises pydantic's `ValidationError` for an invalid key.
+        """
+        if not self.overrides:
+            return profile
+        recipe = dict(profile.training or {}) | self.overrides
+        return Profile.model_validate(dict(profile) | {"training": recipe, "as_published": None})
 
     @property
     def prior_names(self) -> list[str]:

@@ -6,7 +6,7 @@ A training leaves out each clip that repeats a *held-out* clip, that is a test o
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pipelines.params.corpora import Embedded, Unpaired
@@ -17,19 +17,24 @@ if TYPE_CHECKING:
 
 
 class Trained(NamedTuple):
-    """A training's corpus, and the corpora whose held-out clips it may be trained on."""
+    """A training's corpora, and the corpora whose held-out clips it may be trained on."""
 
-    corpus: str
+    corpora: list[str]
     overlaps: tuple[str, ...] = ()
+
+
+def qualified(corpus: str, clip: str, corpora: Collection[str]) -> str:
+    """The name of a clip in a training on `corpora`. If they are several, it begins with its corpus."""
+    return f"{corpus}/{clip}" if len(corpora) > 1 else clip
 
 
 def training_of(loaded: Params, network: str) -> Trained | None:
     """The training of an experiment or an entry of `starts`; None if it is not trained."""
     experiment = loaded.experiments.get(network)
     if experiment and loaded.profile_of(network).training:
-        return Trained(experiment.corpus, tuple(experiment.overlaps or ()))
+        return Trained(experiment.corpora, tuple(experiment.overlaps or ()))
     start = loaded.starts.get(network)
-    return Trained(start.corpus) if start and start.training else None
+    return Trained([start.corpus]) if start and start.training else None
 
 
 def trainings_behind(loaded: Params, network: str) -> Iterator[Trained]:
@@ -52,16 +57,17 @@ def held_out_corpora(loaded: Params, network: str) -> list[str]:
     training = training_of(loaded, network)
     if training is None:
         return []
-    names = {training.corpus, *loaded.tests.corpora}
+    own = set(training.corpora)
+    names = {*own, *loaded.tests.corpora}
     for experiment in loaded.experiments:
-        corpora = [each.corpus for each in trainings_behind(loaded, experiment)]
-        if training.corpus in corpora[1:]:
-            names.add(corpora[0])
+        behind = [each.corpora for each in trainings_behind(loaded, experiment)]
+        if any(own.intersection(earlier) for earlier in behind[1:]):
+            names.update(behind[0])
     names.difference_update(training.overlaps)
-    return sorted(name for name in names if _can_repeat(loaded, training.corpus, name))
+    return sorted(name for name in names if any(can_repeat(loaded, each, name) for each in own))
 
 
-def _can_repeat(loaded: Params, trained: str, held_out: str) -> bool:
+def can_repeat(loaded: Params, trained: str, held_out: str) -> bool:
     """Whether one corpus can have held-out HR clips that the training clips of another repeat."""
     corpus = loaded.corpora[held_out]
     if isinstance(corpus, Unpaired) or splits(corpus) == {"train"}:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from pipelines.params import controls
+from pydantic import ValidationError
+
+from pipelines.params import controls, faults
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Choice, Step, scale_range
-from pipelines.params.methods import SCRATCH
+from pipelines.params.methods import SCRATCH, Profile
 from pipelines.params.priors import NO_PRIOR, FlowModel, FramesPrior, MaskModel
 from pipelines.params.side import GivenPrior
 from pipelines.support.errors import VSRError, unknown
@@ -20,6 +22,9 @@ if TYPE_CHECKING:
 
 IN_STEP = "in_step"
 """The degradation of experiments that degrade HR crops in every training step."""
+
+MOST_STORES = 20
+"""The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
 
 
 def check(params: Params) -> None:
@@ -35,6 +40,7 @@ def check(params: Params) -> None:
         _check_priors,
         _check_networks,
         _check_methods,
+        _check_overrides,
         _check_experiments,
         _check_latents,
         _check_starts,
@@ -253,40 +259,58 @@ def _check_methods(params: Params, errors: list[str]) -> None:
             _check_known(f"profile of {start.network}", start.profile, profiles, f"starts.{key}")
 
 
+def _check_overrides(params: Params, errors: list[str]) -> None:
+    """Check that the keys under each experiment's `training` give a valid recipe."""
+    for key in params.experiments:
+        with _collect_errors(errors):
+            try:
+                params.profile_of(key)
+            except ValidationError as error:
+                fault = faults.sentence(faults.most_important(error), Profile.model_json_schema())
+                raise VSRError(f"params.yaml: {place_of(params, key)}: {fault}") from error
+
+
+def place_of(params: Params, experiment: str) -> str:
+    """The entry of params.yaml that defines an experiment, for messages."""
+    for row in params.compared.values():
+        if experiment in row.stages:
+            return f"comparisons.{row.comparison}"
+    return f"experiments.{experiment}"
+
+
 def _check_experiments(params: Params, errors: list[str]) -> None:
     """Check that every experiment's training data exists and fits its profile."""
     for key in params.experiments:
-        with _collect_errors(errors):
+        with _collect_errors(errors), suppress(ValidationError):  # `_check_overrides` names it
             _check_experiment(params, key)
 
 
 def _check_experiment(params: Params, key: str) -> None:
-    """Check that one experiment's corpus, degradation and prior fit each other and its profile."""
-    user, experiment = f"experiments.{key}", params.experiments[key]
-    for corpus in experiment.corpus, *(experiment.overlaps or ()):
+    """Check that one experiment's corpora, degradations and priors fit each other and its profile."""
+    user, experiment = place_of(params, key), params.experiments[key]
+    for corpus in *experiment.corpora, *(experiment.overlaps or ()):
         _check_known("corpus", corpus, params.corpora, user)
-    if isinstance(params.corpora[experiment.corpus], Unpaired):
-        raise VSRError(
-            f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on "
-            "another one."
-        )
-    if experiment.degradation != IN_STEP:
-        _known_degradation(params, experiment.corpus, experiment.degradation, user)
+    for name in experiment.tested_under or ():
+        _check_known("tested degradation", name, params.tests.degradations, user)
+    for corpus, degradation in experiment.pairs:
+        _check_pair(params, key, corpus, degradation)
+    if len(experiment.pairs) > 1:
+        _check_mix(params, key)
     recipe = f"methods.{experiment.method}.{experiment.profile}.training"
-    profile = params.methods[experiment.method][experiment.profile]
+    profile = params.profile_of(key)
     training = profile.training
     if training is None and experiment.start == SCRATCH:
         raise VSRError(
             f"params.yaml: {user}: methods.{experiment.method}.{experiment.profile} has no "
             "`training`: add it, or set `start` to a trained network to use as it is."
         )
+    in_step = experiment.degradation == IN_STEP
     drops_frames = training is not None and training.drop_frames
-    if profile.adaptation and experiment.degradation != IN_STEP and not drops_frames:
+    if profile.adaptation and not in_step and not drops_frames:
         raise VSRError(
             f"params.yaml: {user}: its profile adapts the network to every clip, which needs the "
             f"code of degradations: set its degradation to {IN_STEP}."
         )
-    in_step = experiment.degradation == IN_STEP
     if training is not None and (training.degradation is not None) != in_step:
         raise VSRError(
             f"params.yaml: {user}: {recipe} has no `degradation`: add one, e.g. "
@@ -295,22 +319,54 @@ def _check_experiment(params: Params, key: str) -> None:
             else f"params.yaml: {user}: {recipe} has a `degradation`: set the one of {key} to "
             f"{IN_STEP}."
         )
-    if RENDERED in experiment.prior_names and experiment.degradation != RENDERED:
+
+
+def _check_pair(params: Params, key: str, corpus: str, degradation: str) -> None:
+    """Check that one of an experiment's pairs has ground truth, LR clips and its priors."""
+    user, priors = place_of(params, key), params.experiments[key].prior_names
+    if isinstance(params.corpora[corpus], Unpaired):
+        raise VSRError(
+            f"params.yaml: {user}: the corpus {corpus} has no ground truth: train on another one."
+        )
+    if degradation != IN_STEP:
+        _known_degradation(params, corpus, degradation, user)
+    if RENDERED in priors and degradation != RENDERED:
         raise VSRError(
             f"params.yaml: {user}: the prior {RENDERED} exists only for rendered LR clips: set the "
             f"degradation to {RENDERED}, or choose another prior."
         )
-    if experiment.prior_names and in_step:
+    if priors and degradation == IN_STEP:
         raise VSRError(
-            f"params.yaml: {user}: the prior {experiment.prior_names[0]} is computed of stored LR "
-            f"clips, and {IN_STEP} has none: name a recipe as the degradation."
+            f"params.yaml: {user}: the prior {priors[0]} is computed of stored LR clips, and "
+            f"{IN_STEP} has none: name a recipe as the degradation."
         )
-    for prior in experiment.prior_names:
-        if reason := why_not_given(params, prior, experiment.corpus, experiment.degradation):
+    for prior in priors:
+        if reason := why_not_given(params, prior, corpus, degradation):
             raise VSRError(
                 f"params.yaml: {user}: {reason}: train on clips that have the prior {prior}, or "
                 "choose another prior."
             )
+
+
+def _check_mix(params: Params, key: str) -> None:
+    """Check that one training can read all pairs of an experiment."""
+    user, experiment = place_of(params, key), params.experiments[key]
+    if IN_STEP in experiment.degradations and len(experiment.degradations) > 1:
+        raise VSRError(
+            f"params.yaml: {user}: {IN_STEP} cannot be mixed with stored LR clips: remove one."
+        )
+    if len({params.prompt_for(key, corpus) for corpus in experiment.corpora}) > 1:
+        raise VSRError(
+            f"params.yaml: {user}: its corpora have different prompts: give them the same "
+            "`prompt`, or use `captions`."
+        )
+    stores = len(experiment.corpora) + len(experiment.pairs) * (1 + len(experiment.prior_names))
+    if stores > MOST_STORES:
+        raise VSRError(
+            f"params.yaml: {user}: {key} would read {stores} sets of HR clips, LR clips and priors, "
+            f"and a stage can depend on {MOST_STORES}: list fewer corpora or degradations, or "
+            "join some degradations in one recipe by a `choice`."
+        )
 
 
 def _check_latents(params: Params, errors: list[str]) -> None:
@@ -322,15 +378,13 @@ def _check_latents(params: Params, errors: list[str]) -> None:
         with _collect_errors(errors):
             _check_known("experiment", latents.start, params.experiments, f"latents.{key}")
             for name, experiment in params.experiments.items():
-                pair = experiment.corpus, experiment.degradation
-                if (name == latents.start or experiment.start == key) and pair != (
-                    latents.corpus,
-                    latents.degradation,
-                ):
+                reads_them = name == latents.start or experiment.start == key
+                if reads_them and experiment.pairs != [(latents.corpus, latents.degradation)]:
                     raise VSRError(
                         f"params.yaml: latents.{key} are of "
                         f"{latents.corpus}/{latents.degradation}, but experiments.{name} is "
-                        f"trained on {'/'.join(pair)}: give both the same corpus and degradation."
+                        f"trained on {experiment.trained_on}: give both the same corpus and "
+                        "degradation."
                     )
             if latents.degradation == IN_STEP:
                 raise VSRError(
@@ -378,10 +432,11 @@ def _check_tests(params: Params, errors: list[str]) -> None:
     for degradation in params.tests.degradations:
         if degradation not in (RENDERED, GIVEN):
             _check_known("degradation", degradation, params.degradations, "tests.degradations")
+    tested = params.tested
     for key, suite in params.suites.items():
         with _collect_errors(errors):
             for method in suite.methods:
-                _check_known("experiment or baseline", method, params.tested, f"suites.{key}")
+                _check_known("experiment or baseline", method, tested, f"suites.{key}")
             for corpus in suite.corpora:
                 _check_known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
             for degradation in suite.degradations:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -15,6 +15,7 @@ from pipelines.clips.store import MANIFEST, Store
 from pipelines.params import Experiment, Params, Profile, Training
 from pipelines.params.augmentation import Flip
 from pipelines.params.methods import SCRATCH, published_profile
+from pipelines.params.overlaps import qualified
 from pipelines.params.own_code import OwnCode, entries_in
 from pipelines.params.references import IN_STEP
 from pipelines.priors import assignment
@@ -30,7 +31,7 @@ from pipelines.training.preflight import check_discriminator, rehearsal
 from pipelines.training.restoration import Restoration
 from pipelines.training.saved_network import Record
 from pipelines.training.starts.warm_start import Beginning, begin_with
-from pipelines.training.tasks import restoration_task
+from pipelines.training.tasks import Clips, task_on
 
 _OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "frozen", "failures")
 """Record fields that an untrained experiment copies from its initial checkpoint."""
@@ -46,7 +47,7 @@ class Setup:
         loaded: the contents of params.yaml.
         name: the experiment's key under `experiments`.
         root: the workspace.
-        left_out: the names of the training clips not to train on.
+        left_out: the `qualified` names of the training clips not to train on.
     """
 
     loaded: Params
@@ -62,7 +63,7 @@ class Setup:
     @property
     def profile(self) -> Profile:
         """The profile of the experiment's method, with its options and its training recipe."""
-        return self.loaded.methods[self.entry.method][self.entry.profile]
+        return self.loaded.profile_of(self.name)
 
     @property
     def start(self) -> Path | None:
@@ -72,21 +73,29 @@ class Setup:
         )
 
     @property
-    def frames(self) -> str:
-        """The path of the training's LR clips below `data`."""
-        return f"lr/{self.entry.corpus}/{self.entry.degradation}"
-
-    @property
     def _is_strict(self) -> bool:
         return self.entry.strict is not False
 
-    def _priors(self, network: Network) -> dict[str, Path]:
-        """The store of each prior that the network reads, by its keyword.
+    def _clips(self, corpus: str, degradation: str, network: Network, cuts: Cuts | None) -> Clips:
+        """The stores of one of its pairs.
 
         Raises:
             VSRError: the experiment's priors are not those that the network reads.
         """
-        return assignment.stores(self.root, self.loaded, self.name, self.frames, network.priors)
+        frames = f"lr/{corpus}/{degradation}"
+        prefix = qualified(corpus, "", self.entry.corpora)
+
+        def own(names: Iterable[str]) -> list[str]:
+            return [name.removeprefix(prefix) for name in names if name.startswith(prefix)]
+
+        return Clips(
+            hr=self.root / layout.HR / corpus,
+            lr=None if degradation == IN_STEP else self.root / layout.DATA / frames,
+            priors=assignment.stores(self.root, self.loaded, self.name, frames, network.priors),
+            cuts={name: cuts[prefix + name] for name in own(cuts)} if cuts else None,
+            left_out=own(self.left_out),
+            prefix=prefix,
+        )
 
     def network(self) -> Network:
         """Create the network, with the layers and frozen parts of its initial checkpoint."""
@@ -103,7 +112,7 @@ class Setup:
 
         Args:
             training: the recipe.
-            cuts: the scene cuts that no sample may span.
+            cuts: the scene cuts that no sample may span, by the `qualified` names of the clips.
             cut_notes: notes on the scene cuts, for the record.
 
         Returns:
@@ -115,7 +124,13 @@ class Setup:
         check_discriminator(network, training)
         if is_foreign(network) and not network.frozen:
             rehearsal.check_shapes(network, training, self._test_shapes(network.scale))
-        flipped, flip_notes = symmetry.without_turning_flips(training, self.turning_flips(training))
+        pairs, flip_notes = [], []
+        for pair in entry.pairs:
+            turning = self.turning_flips(training, *pair)
+            flipped, notes = symmetry.without_turning_flips(training, turning)
+            pairs.append((self._clips(*pair, network, cuts), flipped))
+            flip_notes += [note for note in notes if note not in flip_notes]
+        corpora = "+".join(entry.corpora)
         show(flip_notes)
         choices: dict[str, object] = {"start": entry.start, "profile": entry.profile}
         for part, source in network.frozen_sources.items():
@@ -123,8 +138,8 @@ class Setup:
         record: Record = {
             "name": self.name,
             "method": entry.method,
-            "corpus": entry.corpus,
-            "trained_on": f"{entry.corpus}/{entry.degradation}",
+            "corpus": corpora,
+            "trained_on": entry.trained_on,
             **_adaptation(profile),
             "random": list(beginning.random),
             "precision": training.precision,
@@ -140,44 +155,36 @@ class Setup:
                 {**choices, **_profile_settings(profile), "training": training.model_dump()}
             ),
         }
-        lr = None
         if entry.degradation != IN_STEP:
-            lr = self.root / layout.DATA / self.frames
-            record["degradation"] = entry.degradation
+            record["degradation"] = "+".join(entry.degradations)
         elif scales := training.scales:
-            record["trained_on"] = f"{entry.corpus}/any scale ({scales.low:g} to {scales.high:g})"
-        inputs = self.root / layout.HR / entry.corpus, lr, self.start, self._priors(network), cuts
+            record["trained_on"] = f"{corpora}/any scale ({scales.low:g} to {scales.high:g})"
         build = partial(
-            restoration_task,
-            entry.method,
-            profile.arguments,
-            flipped,
-            *inputs,
-            strict=self._is_strict,
-            left_out=self.left_out,
+            task_on, pairs, entry.method, profile.arguments, self.start, self._is_strict
         )
-        if prompt := self.loaded.prompt_for(self.name, entry.corpus):
+        if prompt := self.loaded.prompt_for(self.name, entry.corpora[0]):
             build, record["prompt"] = partial(_with_prompt, build, prompt), prompt
-        if self.loaded.reads_captions(self.name, entry.corpus):
-            hr = self.root / layout.HR / entry.corpus
-            build = partial(_with_captions, build, hr, prompt)
-            record["notes"] += captions.notes(hr)
+        if any(self.loaded.reads_captions(self.name, corpus) for corpus in entry.corpora):
+            stores = {clips.prefix: clips.hr for clips, _ in pairs}
+            build = partial(_with_captions, build, stores, prompt)
+            for hr in stores.values():
+                record["notes"] += captions.notes(hr)
         return build, record
 
-    def turning_flips(self, training: Training) -> set[Flip]:
-        """Return the flips that would change the degradation of the experiment's stored LR clips.
+    def turning_flips(self, training: Training, corpus: str, degradation: str) -> set[Flip]:
+        """Return the flips that would change the degradation of a pair's stored LR clips.
 
         Raises:
             VSRError: the blur has to be measured, and the clips are not here or do not fit.
         """
         if not symmetry.may_leave_out_flips(training):
             return set()
-        steps = self.loaded.recipes.get(self.entry.degradation)
+        steps = self.loaded.recipes.get(degradation)
         turning = symmetry.turning_steps(steps or [])
         if steps is None or any(entries_in(steps)):
             hr, lr = (
-                Store(self.root / layout.HR / self.entry.corpus),
-                Store(self.root / layout.DATA / self.frames),
+                Store(self.root / layout.HR / corpus),
+                Store(self.root / layout.LR / corpus / degradation),
             )
             turning |= symmetry.turning_measured(hr, lr)
         return turning
@@ -189,7 +196,8 @@ class Setup:
         are skipped.
         """
         tested = [(corpus, test.split) for corpus, test in self.loaded.tests.corpora.items()]
-        for corpus, split in (self.entry.corpus, "validation"), *tested:
+        validated = [(corpus, "validation") for corpus in self.entry.corpora]
+        for corpus, split in *validated, *tested:
             if files.local(self.root / layout.HR / corpus / MANIFEST).is_file():
                 for clip in Store(self.root / layout.HR / corpus).clips.values():
                     if (hr := clip.attributes).split == split:
@@ -242,7 +250,9 @@ def _with_prompt(build: Callable[[], Restoration], prompt: str) -> Restoration:
     return task
 
 
-def _with_captions(build: Callable[[], Restoration], hr: Path, prompt: str) -> Restoration:
+def _with_captions(
+    build: Callable[[], Restoration], hr: Mapping[str, Path], prompt: str
+) -> Restoration:
     task = build()
     task.captions = captions.Captions(hr, prompt, task.training)
     return task
@@ -295,9 +305,12 @@ def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
     `profiles` are the names of its method's profiles. The list is empty if the experiment uses the
     published one, or if the method has none.
     """
-    published = published_profile(profiles, experiment.corpus)
-    if published not in profiles or experiment.profile == published:
+    published = published_profile(profiles, experiment.corpora[0])
+    if published not in profiles:
         return []
+    if experiment.profile == published:
+        changed = "the published network with another recipe: not comparable to published figures"
+        return [changed] if experiment.overrides else []
     return [
         f"profile `{experiment.profile}` and not `{published}`, the published network and recipe: "
         "not comparable to published figures"

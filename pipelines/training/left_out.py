@@ -6,6 +6,7 @@ import json
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 
 from pipelines.clips import repeats
@@ -26,9 +27,9 @@ _SLOW = 1000
 """The number of training clips from which a search is announced."""
 
 
-def _is_ingested(root: Path, corpus: str) -> bool:
-    """Whether the workspace `root` has the HR clips of a corpus."""
-    return (root / layout.HR / corpus / MANIFEST).is_file()
+def _are_ingested(root: Path, *corpora: str) -> bool:
+    """Whether the workspace `root` has the HR clips of these corpora."""
+    return all((root / layout.HR / corpus / MANIFEST).is_file() for corpus in corpora)
 
 
 def find(root: Path, loaded: Params, network: str) -> list[Repeat]:
@@ -38,13 +39,14 @@ def find(root: Path, loaded: Params, network: str) -> list[Repeat]:
     `overlaps.held_out_corpora` whose footage is available, so these are ingested when it runs.
     """
     training = overlaps.training_of(loaded, network)
-    if training is None or not _is_ingested(root, training.corpus):
+    if training is None:
         return []
     found: list[Repeat] = []
-    for other in overlaps.held_out_corpora(loaded, network):
-        if _is_ingested(root, other):
-            for clip, twin in _search(root, training.corpus, other).items():
-                found.append({"clip": clip, "repeats": twin, "of": other})
+    for own, other in product(training.corpora, overlaps.held_out_corpora(loaded, network)):
+        if overlaps.can_repeat(loaded, own, other) and _are_ingested(root, own, other):
+            for clip, twin in _search(root, own, other).items():
+                name = overlaps.qualified(own, clip, training.corpora)
+                found.append({"clip": name, "repeats": twin, "of": other})
     return found
 
 
@@ -80,14 +82,17 @@ def announce(root: Path, loaded: Params, network: str) -> list[Repeat]:
     """
     training = overlaps.training_of(loaded, network)
     found = find(root, loaded, network)
-    if training and found:
-        if clips(found).issuperset(Store(root / layout.HR / training.corpus).names("train")):
+    if training is None or not found:
+        return found
+    for corpus in training.corpora:
+        names = Store(root / layout.HR / corpus).names("train")
+        if clips(found) >= {overlaps.qualified(corpus, name, training.corpora) for name in names}:
             raise VSRError(
-                f"every training clip of {training.corpus} repeats a test or validation clip "
+                f"every training clip of {corpus} repeats a test or validation clip "
                 f"({_listed(found)}): train on other footage, or name that corpus under the "
                 "experiment's `overlaps`, which leaves its scores there unranked."
             )
-        show([_note(found)])
+    show([_note(found)])
     return found
 
 

@@ -93,6 +93,7 @@ class Restoration:
             compile_parts(network)
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
+        step += self.training.samples_after or 0
         if self.captions is None or self.clip_of is None:
             return self.source.batch(step, indices, device)
         samples = list(indices)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 import torch
@@ -19,7 +20,8 @@ from pipelines.training import saved_network
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.dropped_frames import as_fed
 from pipelines.training.batches.latents import LATENTS, WithLatents
-from pipelines.training.batches.samplers import source
+from pipelines.training.batches.mixed import Mixed, Part
+from pipelines.training.batches.samplers import Source, source
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.initial import (
@@ -29,6 +31,42 @@ from pipelines.training.starts.initial import (
     recorded_draws,
 )
 from pipelines.training.starts.warm_start import begin_with
+
+
+@dataclass(frozen=True)
+class Clips:
+    """The stores of one pair to train on, as `restoration_task` describes them.
+
+    `prefix` goes before the names of its clips if a training has several corpora.
+    """
+
+    hr: Path
+    lr: Path | None
+    priors: Mapping[str, Path]
+    cuts: Cuts | None = None
+    left_out: Collection[str] = ()
+    prefix: str = ""
+
+    def open(self, network: Network) -> tuple[Store, Store | None, dict[str, Store]]:
+        """Open the HR clips, the LR clips and the priors.
+
+        Raises:
+            VSRError: the priors are not those that the network takes.
+        """
+        if set(self.priors) != set(network.priors):
+            needed, provided = (
+                " and ".join(sorted(names)) or "no priors"
+                for names in (network.priors, self.priors)
+            )
+            raise VSRError(
+                f"the network takes {needed} and got {provided}: train it with {needed}."
+            )
+        priors = {name: Store(self.priors[name]) for name in network.priors}
+        for name, store in priors.items():
+            for clip in store.names()[:1]:  # one model made all its clips
+                kinds.check_fits(network, name, kinds.of_store(name, store, clip), str(store.path))
+        lr = Store(self.lr, self.left_out) if self.lr else None
+        return Store(self.hr, self.left_out), lr, priors
 
 
 def restoration_task(
@@ -58,32 +96,43 @@ def restoration_task(
         VSRError: as `Restoration`, `source` and `initial_network`, or `priors` are not those that
             the network takes.
     """
-    prior_paths = priors or {}
+    clips = Clips(hr, lr, priors or {}, cuts, left_out)
+    return task_on([(clips, training)], network, options, start, strict)
+
+
+def task_on(
+    pairs: Sequence[tuple[Clips, Training]],
+    network: str,
+    options: Mapping[str, object],
+    start: Path | None = None,
+    strict: bool = True,
+) -> Restoration:
+    """Like `restoration_task`, for the clips of one or more pairs, whose samples are then mixed.
+
+    Each pair comes with the recipe. The recipes may differ only in their flips.
+    """
+    first, training = pairs[0]
     created, notes = _initialise(network, options, training, start, strict)
-    if set(prior_paths) != set(created.priors):
-        needed, provided = (
-            " and ".join(sorted(names)) or "no priors" for names in (created.priors, prior_paths)
-        )
-        raise VSRError(f"the network takes {needed} and got {provided}: train it with {needed}.")
-    stores = {name: Store(prior_paths[name]) for name in created.priors}
-    for name, store in stores.items():
-        for clip in store.names()[:1]:  # one model made all its clips
-            kinds.check_fits(created, name, kinds.of_store(name, store, clip), str(store.path))
-    hr_clips = Store(hr, left_out)
-    lr_clips = Store(lr, left_out) if lr else None
-    if start is not None and lr_clips is not None and LATENTS in saved_network.read(start):
-        latents = Store(start / LATENTS)
-        task = Restoration(
-            created,
-            training,
-            WithLatents(training, hr_clips, lr_clips, stores, latents, created, cuts),
-        )
+    drawn: Source
+    if start is not None and first.lr is not None and LATENTS in saved_network.read(start):
+        hr, lr, priors = first.open(created)
+        assert lr is not None and len(pairs) == 1  # params.yaml refuses latents of another pair
+        drawn = WithLatents(training, hr, lr, priors, Store(start / LATENTS), created, first.cuts)
+        task = Restoration(created, training, drawn)
     else:
-        clips = source(training, hr_clips, lr_clips, stores, cuts)
-        clips = as_fed(clips, created, training)
-        task = (MetaTransfer if training.meta else Restoration)(created, training, clips)
+        parts = [_part(clips, recipe, created) for clips, recipe in pairs]
+        drawn = Mixed(parts, training.seed) if len(parts) > 1 else parts[0].source
+        task_class = MetaTransfer if training.meta else Restoration
+        task = task_class(created, training, as_fed(drawn, created, training))
     task.notes += notes
     return task
+
+
+def _part(clips: Clips, training: Training, network: Network) -> Part:
+    hr, lr, priors = clips.open(network)
+    frames = sum(clip.frames for clip in hr.clips.values() if clip.attributes.split == "train")
+    drawn = source(training, hr, lr, priors, clips.cuts)
+    return Part(drawn, str(clips.lr or clips.hr), frames, clips.prefix)
 
 
 def initial_network(

@@ -43,6 +43,7 @@ _MAPS = (
             "priors",
             "masks",
             "flows",
+            "comparisons",
             "starts",
             "joins",
             "latents",
@@ -79,6 +80,11 @@ class Study:
         return all(
             corpus["kind"] in ("parallax", "collage") for corpus in self.tree["corpora"].values()
         )
+
+    @property
+    def suites(self) -> list[str]:
+        """The names of its suites, of which each comparison makes one."""
+        return [*self.tree.get("suites", ()), *self.tree.get("comparisons", ())]
 
     @property
     def names(self) -> set[str]:
@@ -132,7 +138,7 @@ def providing(names: Iterable[str], suites: Iterable[str] = ()) -> list[str]:
     smallest_first = sorted(embedded, key=lambda study: len(study.names))
     selected = []
     for suite in suites:
-        with_suite = [study for study in smallest_first if suite in study.tree["suites"]]
+        with_suite = [study for study in smallest_first if suite in study.suites]
         selected += with_suite[:1]
     for name in names:
         if not any(name in study.names for study in selected):

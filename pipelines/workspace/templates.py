@@ -14,7 +14,7 @@ NO_CELLS: dict[str, Any] = {
     "about": "Generated from params.yaml. Commit it with dvc.lock, and edit only `targets`.",
     "cells": "named",
     "targets": [],
-    "graph": dvc_yaml.graph(None),
+    **dvc_yaml.cells(None),
 }
 """The cells.json of an empty workspace. With it, any `dvc` can reach the stage that fills it."""
 

@@ -25,6 +25,7 @@ ADOPT = StageKind(
     arguments="--baseline ${key}",
     entries=_entries,
     params=(BASELINE, PROFILE),
+    may_be_generated=True,
     inputs=(NETWORK_CODE, PROFILE_CODE),
     outputs=(NETWORK,),
     role=Role.CREATES,

@@ -32,6 +32,7 @@ DEGRADE = StageKind(
     arguments="--corpus ${item.corpus} --degradation ${item.degradation}",
     entries=_entries,
     params=(Param("${item.degradation}", FILES["recipes"].as_posix()),),
+    may_be_generated=True,
     selectors=("split",),
     inputs=(HR_CLIPS, code("recipes/${item.degradation}")),
     outputs=(Output(LR_CLIPS.path),),

@@ -25,10 +25,12 @@ SELECTORS = ("priors", "text")
 """The options that name them. DVC notices a dropped dependency only if the command changes."""
 
 
-def values(study: Study, method: str, corpus: str, degradation: str) -> dict[str, Any]:
-    """The slots and the `options` of a stage that runs a method on a pair."""
+def values(
+    study: Study, method: str, corpus: str, degradation: str, further: Sequence[str] = ()
+) -> dict[str, Any]:
+    """The slots and the `options` of a stage that runs a method on a pair, and on `further` corpora."""
     priors = study.priors_on(method, corpus, degradation)
-    texts = text_of(study.loaded, method, corpus)
+    texts = text_of(study.loaded, method, corpus, *further)
     return {
         "priors": [
             PRIORS.at(prior=each, corpus=corpus, degradation=degradation) for each in priors
@@ -38,11 +40,11 @@ def values(study: Study, method: str, corpus: str, degradation: str) -> dict[str
     }
 
 
-def text_of(loaded: Params, method: str, corpus: str) -> list[str]:
-    """Those of `prompt` and `captions` that a method reads on a corpus."""
+def text_of(loaded: Params, method: str, *corpora: str) -> list[str]:
+    """Those of `prompt` and `captions` that a method reads on some corpora with one prompt."""
     has_text = {
-        "prompt": loaded.prompt_for(method, corpus),
-        "captions": loaded.reads_captions(method, corpus),
+        "prompt": loaded.prompt_for(method, corpora[0]),
+        "captions": any(loaded.reads_captions(method, corpus) for corpus in corpora),
     }
     return [name for name in has_text if has_text[name]]
 

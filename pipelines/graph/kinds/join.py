@@ -26,6 +26,7 @@ JOIN = StageKind(
     arguments="--join ${key}",
     entries=_entries,
     params=(naming("joins.${key}"),),
+    may_be_generated=True,
     inputs=(FIRST, SECOND),
     outputs=(NETWORK,),
     is_result=True,

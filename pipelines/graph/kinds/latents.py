@@ -31,6 +31,7 @@ LATENTS = StageKind(
     arguments="--latents ${key}",
     entries=_entries,
     params=(naming("latents.${key}"), guidance.PROMPT),
+    may_be_generated=True,
     selectors=guidance.SELECTORS,
     inputs=(LR_CLIPS, guidance.PRIORS, DENOISER),
     leaves_out={

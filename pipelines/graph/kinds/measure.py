@@ -88,6 +88,7 @@ MEASURE: StageKind = StageKind(
     arguments="--method ${item.method} --corpus ${item.corpus}",
     entries=_entries,
     params=(TESTED_SPLIT, PASSES, replace(TOOL, reduce=_with_applicability)),
+    may_be_generated=True,
     options=("scales",),
     inputs=(HR_CLIPS, TESTED_NETWORK, _CHECKSUM),
     fingerprint="${item.code}",

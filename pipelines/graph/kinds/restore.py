@@ -68,6 +68,7 @@ RESTORE: StageKind = StageKind(
     arguments=score.SCORE.arguments,
     entries=_entries,
     params=(TESTED_SPLIT, PASSES, TOOL, guidance.PROMPT),
+    may_be_generated=True,
     options=("frames",),
     selectors=guidance.SELECTORS,
     inputs=(HR_CLIPS, LR_CLIPS, TESTED_NETWORK, _CHECKSUMS, guidance.PRIORS),

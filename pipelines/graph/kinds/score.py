@@ -84,6 +84,7 @@ SCORE = StageKind(
             ignored=("split", "passes", "keep_frames"),
         ),
     ),
+    may_be_generated=True,
     inputs=(
         HR_CLIPS,
         LR_CLIPS,

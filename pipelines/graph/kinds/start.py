@@ -14,7 +14,7 @@ from pipelines.graph.study import Study
 def _entries(study: Study) -> Iterator[Entry]:
     for name, start in study.loaded.starts.items():
         values = {"network": start.network, "corpus": start.corpus}
-        yield Entry(name, values | held_out.values(study, name, start.corpus), start.corpus)
+        yield Entry(name, values | held_out.values(study, name), start.corpus)
 
 
 START = StageKind(
@@ -25,6 +25,7 @@ START = StageKind(
     arguments="--start ${key}",
     entries=_entries,
     params=(Param("starts.${key}", schema=params.Start, ignored=("corpus",)),),
+    may_be_generated=True,
     selectors=(held_out.SELECTOR,),
     inputs=(
         HR_CLIPS,

@@ -16,5 +16,6 @@ TOOL = StageKind(
         "only some entries have a folder of results; unchanged checksums make nothing stale"
     ),
     params=(Param("externals.${key}"), Param("tests")),
+    may_be_generated=True,
     outputs=(Output(layout.TOOLS + "/${key}"),),
 )

@@ -12,32 +12,49 @@ from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import Params, Schedule
 from pipelines.params.methods import SCRATCH
-from pipelines.params.references import IN_STEP
+from pipelines.params.references import IN_STEP, MOST_STORES
 from pipelines.support import layout
 
-START = Input(
-    layout.TRAINED + "/${item.start}",
-    Read.WEIGHTS,
-    slot="checkpoint",
-    comment="the network that it starts from, if any",
-)
-_STORED_LR = replace(shared.LR_CLIPS, slot="lr", comment="the stored LR clips, if any")
+_MOST_READS = MOST_STORES + held_out.MOST
+"""The first HR store is not in the slot, which leaves room for the initial checkpoint."""
+
+
+def _in_slot(declared: Input) -> Input:
+    comment = "its LR clips, priors, initial checkpoint and further corpora, if any"
+    return replace(declared, slot="reads", most=_MOST_READS, comment=comment)
+
+
+START = _in_slot(Input(layout.TRAINED + "/${item.start}", Read.WEIGHTS))
 
 
 def _entries(study: Study) -> Iterator[Entry]:
     for name, experiment in study.loaded.experiments.items():
-        values = experiment.model_dump(include={"method", "profile", "corpus", "degradation"})
-        values["lr"] = None if experiment.degradation == IN_STEP else _STORED_LR.at(**values)
-        is_from_scratch = experiment.start == SCRATCH
-        values["checkpoint"] = None if is_from_scratch else START.at(start=experiment.start)
-        values |= guidance.values(study, name, experiment.corpus, experiment.degradation)
-        apart = held_out.values(study, name, experiment.corpus)
-        values |= apart | {"options": values["options"] + apart["options"]}
-        yield Entry(name, values, experiment.corpus)
+        first, *further = experiment.corpora
+        reads = [shared.HR_CLIPS.at(corpus=corpus) for corpus in further]
+        for corpus, degradation in experiment.pairs:
+            if degradation != IN_STEP:
+                reads.append(shared.LR_CLIPS.at(corpus=corpus, degradation=degradation))
+            reads += guidance.values(study, name, corpus, degradation)["priors"]
+        if experiment.start != SCRATCH:
+            reads.append(START.at(start=experiment.start))
+        guided = guidance.values(study, name, *experiment.pairs[0], further)
+        apart = held_out.values(study, name)
+        # DVC notices a dropped dependency only if the command changes.
+        mixed = [f"{corpus}/{degradation}" for corpus, degradation in experiment.pairs[1:]]
+        values = {
+            "method": experiment.method,
+            "profile": study.loaded.profile_name(name),
+            "corpus": first,
+            "trained_on": experiment.trained_on,
+            "reads": [*reads, *apart["held_out"]],
+            "prompt": guided["prompt"],
+            "options": guided["options"] + apart["options"] + guidance.options({"also": mixed}),
+        }
+        yield Entry(name, values, first)
 
 
 def _seed(experiment: Mapping[str, Any], run: Run) -> Mapping[str, Any]:
-    """The only setting of an experiment. Its other keys name its profile and its inputs."""
+    """The only setting of an experiment. Its other keys name its inputs, or make its profile."""
     return {} if experiment.get("seed") is None else {"training.seed": experiment["seed"]}
 
 
@@ -50,18 +67,17 @@ EXPERIMENT = Param("experiments.${key}", reduce=_seed)
 TRAIN = StageKind(
     name="train",
     position=140,
-    description="${item.method} (${item.profile}) trained on ${item.corpus}, ${item.degradation}",
+    description="${item.method} (${item.profile}) trained on ${item.trained_on}",
     module="train",
     arguments="--experiment ${key}",
     entries=_entries,
     params=(EXPERIMENT, guidance.PROMPT, shared.PROFILE),
-    selectors=(*guidance.SELECTORS, held_out.SELECTOR),
+    may_be_generated=True,
+    selectors=(*guidance.SELECTORS, held_out.SELECTOR, "also"),
     inputs=(
         shared.HR_CLIPS,
-        _STORED_LR,
-        guidance.PRIORS,
+        *map(_in_slot, (shared.LR_CLIPS, guidance.PRIORS, *held_out.INPUTS)),
         START,
-        *held_out.INPUTS,
         shared.NETWORK_CODE,
         shared.PROFILE_CODE,
     ),

@@ -446,8 +446,8 @@ def _relabelled(params: Params, method: str, points: Points) -> Points:
     experiment = params.experiments.get(method)
     if experiment is None:
         return points
-    training = experiment.training(params.methods[experiment.method][experiment.profile])
-    available = splits(params.corpora[experiment.corpus])
+    training = experiment.training(params.profile_of(method))
+    available = splits(params.corpora[experiment.corpora[0]])
     # A training that selects its weights holds validation clips out by itself.
     if "validation" in available or training is None or training.selects:
         return points

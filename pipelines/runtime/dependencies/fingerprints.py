@@ -112,7 +112,7 @@ def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, 
         return _fingerprint_modules(modules, root) | of_own_code.inside(steps, root)
     if path.parent == PROFILES:
         method, _, profile = name.partition(".")
-        chosen = _entry(_entry(loaded.methods, method), profile)
+        chosen = _entry(_profiles(loaded, method), profile)
         fingerprint = _fingerprint_profile(method, chosen, root)
         metric = chosen.training.validate_by if chosen.training else None
         if metric and metric in loaded.metrics:
@@ -127,6 +127,15 @@ def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, 
         return of_own_code.inside(prior, root)
     fingerprint = _fingerprint_start(_entry(loaded.starts, name), root, loaded)
     return _with_networks_reads(fingerprint, path, root)
+
+
+def _profiles(loaded: params.Params, method: str) -> dict[str, params.Profile]:
+    """A method's profiles by name, with those that its experiments make by their `training`."""
+    profiles = dict(_entry(loaded.methods, method))
+    for name, experiment in loaded.experiments.items():
+        if experiment.method == method and experiment.overrides:
+            profiles[loaded.profile_name(name)] = loaded.profile_of(name)
+    return profiles
 
 
 def _fingerprint_weights(weights: str, path: Path, root: Path) -> dict[str, str]:
@@ -467,8 +476,8 @@ def _paths_of_entries(loaded: params.Params) -> Iterator[Path]:
         yield RECIPES / f"{name}.json"
     yield from (PRIORS / f"{name}.json" for name in loaded.priors)
     yield from (STARTS / f"{name}.json" for name in loaded.starts)
-    for method, profiles in loaded.methods.items():
-        yield from (PROFILES / f"{method}.{name}.json" for name in profiles)
+    for method in loaded.methods:
+        yield from (PROFILES / f"{method}.{name}.json" for name in _profiles(loaded, method))
 
 
 def _modules(folder: Path) -> list[str]:

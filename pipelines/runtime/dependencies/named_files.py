@@ -68,8 +68,8 @@ def is_users(path: Path, root: Path, loaded: params.Params) -> bool:
 
 def code_in_use(loaded: params.Params) -> list[tuple[str, object, list[str]]]:
     """The reference of each piece of a user's code, with its options and its key `files`."""
-    methods: list[params.MethodProfile] = [*loaded.experiments.values(), *loaded.baselines.values()]
-    profiles = [(entry.method, loaded.methods[entry.method][entry.profile]) for entry in methods]
+    methods = {**loaded.experiments, **loaded.baselines}
+    profiles = [(entry.method, loaded.profile_of(name)) for name, entry in methods.items()]
     for start in loaded.starts.values():
         if start.profile:
             profiles.append((start.network, loaded.methods[start.network][start.profile]))

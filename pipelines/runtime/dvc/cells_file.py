@@ -13,18 +13,20 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import filelock
 
 from pipelines.clips.datasets import locations
-from pipelines.graph import dvc_yaml
-from pipelines.graph.kind import Unit
+from pipelines.graph import dvc_yaml, generated_params
+from pipelines.graph.kind import Entry, StageKind, Unit
 from pipelines.graph.registry import kind_of, kind_writing
 from pipelines.graph.study import Study
 from pipelines.params import Params
 from pipelines.params.cells import Selection, select
+from pipelines.params.comparisons.expanded import Expanded
 from pipelines.runtime.dvc import lockfile, merging, releases, sources
 from pipelines.support import layout
 from pipelines.support.checkout import CELLS
@@ -84,11 +86,24 @@ def keep(root: Path, loaded: Params, stages: Iterable[str]) -> bool:
         new = NO_CELLS | {
             "cells": loaded.cells or "all",
             "targets": sorted(named & asked.selection.stages()),
-            "graph": dvc_yaml.graph(asked),
+            **dvc_yaml.cells(asked),
         }
         if new != old:
             atomic.write(root / CELLS, f"{_text(new)}\n".encode())
     return new["graph"] != old.get("graph")
+
+
+def refresh_params(root: Path, kind: StageKind, entry: Entry, loaded: Params) -> None:
+    """Refresh cells.json if its copy of a stage's params is older than params.yaml.
+
+    That happens after an edit during `dvc repro`, which would record the stage with the old values.
+    """
+    copied = generated_params.locate(kind, entry, loaded)[1] if kind.may_be_generated else {}
+    found = Expanded(_read(root) if copied else {})
+    with suppress(KeyError):
+        if all(found.value(key) == value for key, value in copied.items()):
+            return
+    keep(root, loaded, ())
 
 
 def targets(root: Path) -> list[str]:
@@ -112,12 +127,12 @@ def study(root: Path, loaded: Params, stages: Iterable[str] = ()) -> Study:
     return _study(root, loaded, {*targets(root), *stages})
 
 
-def graph(root: Path, loaded: Params, stages: Iterable[str]) -> Mapping[str, object]:
-    """Return the `graph` that cells.json would have with these further stages, without writing it.
+def content(root: Path, loaded: Params, stages: Iterable[str]) -> Mapping[str, object]:
+    """Return what dvc.yaml would read of cells.json with these further stages, without writing it.
 
     Raises `VSRError` if cells.json is damaged.
     """
-    return dvc_yaml.graph(study(root, loaded, stages))
+    return dvc_yaml.cells(study(root, loaded, stages))
 
 
 def _study(root: Path, loaded: Params, targets: Collection[str]) -> Study:

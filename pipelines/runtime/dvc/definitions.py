@@ -19,17 +19,18 @@ class Definitions:
     """The stages that a workspace's dvc.yaml defines.
 
     Args:
-        graph: stands for the `graph` of cells.json, which may be older than params.yaml.
+        cells: stands for the content of cells.json, which may be older than params.yaml.
 
     Raises:
         VSRError: DVC cannot read dvc.yaml.
     """
 
-    def __init__(self, root: Path, graph: Mapping[str, Any]) -> None:
+    def __init__(self, root: Path, cells: Mapping[str, Any]) -> None:
         from dvc.exceptions import DvcException
         from dvc.parsing import DataResolver
 
         self._root = root
+        self._cells = cells
         self._repo = repository(root)
         self._read_yaml = cache(self._parse_yaml)
         self.entry = cache(self._resolve)
@@ -38,7 +39,7 @@ class Definitions:
             pipeline = self._read_yaml(str(lockfile.GRAPH))
             # DVC gets the given `graph` instead of the one that the file on disk has.
             variables = [
-                {"graph": graph} if each == f"{CELLS}:graph" else each
+                {"graph": cells["graph"]} if each == f"{CELLS}:graph" else each
                 for each in pipeline.get("vars", [])
             ]
             self._resolver = DataResolver(self._repo, str(root), pipeline | {"vars": variables})
@@ -90,6 +91,8 @@ class Definitions:
             files = {"params.yaml": [item]} if isinstance(item, str) else item
             for file, keys in files.items():
                 tree = self._read_yaml(file)
+                if file == CELLS.name:
+                    tree = {**tree, **self._cells}
                 for key in keys or tree:
                     value = tree
                     for part in key.split("."):

@@ -38,8 +38,7 @@ def note(folder: Path, loaded: params.Params, stage: str) -> None:
 
 def _recipe(loaded: params.Params, experiment: str) -> str:
     """A digest of an experiment's profile, which stays the same if it is trained for longer."""
-    entry = loaded.experiments[experiment]
-    profile = loaded.methods[entry.method][entry.profile]
+    profile = loaded.profile_of(experiment)
     return digests.of_text(profile.model_dump_json(exclude=_OF_LENGTH, exclude_defaults=True))
 
 

@@ -161,7 +161,7 @@ class Workspace:
     def _definitions(self) -> Definitions:
         # A result stays current when its suite is removed, although its stage leaves the pipeline.
         scored = [name for name in self.locked if kind_of(name).role is Role.TESTS]
-        return Definitions(self._root, cells_file.graph(self._root, self._loaded, scored))
+        return Definitions(self._root, cells_file.content(self._root, self._loaded, scored))
 
     def definition(self, stage: str) -> Run | None:
         entry = self._definitions.entry(stage)

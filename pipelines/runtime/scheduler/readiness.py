@@ -102,8 +102,7 @@ def _try_own_code(loaded: Params, group: str, name: str) -> None:
     elif group == "starts":
         owner = loaded.starts[name]
     elif group == "experiments":
-        experiment = loaded.experiments[name]
-        owner = loaded.methods[experiment.method][experiment.profile]
+        owner = loaded.profile_of(name)
     if any(entries_in(owner)):
         from pipelines.runtime import placement
 
@@ -167,7 +166,7 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             placement.on_worker(partial(_check_own_prior, loaded, name), reserve=True)
     elif group == "experiments":
         experiment = loaded.experiments[name]
-        profile = loaded.methods[experiment.method][experiment.profile]
+        profile = loaded.profile_of(name)
         if placement.is_foreign(experiment.method) or any(entries_in(profile)):
             placement.on_worker(partial(preflight.check, loaded, name), reserve=True)
         else:
@@ -202,7 +201,7 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
         elif entry.weights:
             path = weights.checkpoint(entry.weights, entry.sha256)
             if isinstance(entry, params.Baseline) and weights.is_path(entry.weights):
-                profile = loaded.methods[entry.method][entry.profile]
+                profile = loaded.profile_of(name)
                 placement.on_worker(
                     lambda: given_weights.load(entry, path, method, profile.arguments).name
                 )

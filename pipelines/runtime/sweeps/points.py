@@ -96,11 +96,12 @@ def without_validation(loaded: Params, experiments: Sequence[str]) -> list[str]:
     lacking: dict[str, list[str]] = {}
     for name in experiments:
         entry = loaded.experiments[name]
-        training = entry.training(loaded.methods[entry.method][entry.profile])
+        training = entry.training(loaded.profile_of(name))
         if training is None or training.selects:  # such a recipe holds out training clips itself
             continue
-        if "validation" not in splits(loaded.corpora[entry.corpus]):
-            lacking.setdefault(entry.corpus, []).append(name)
+        for corpus in entry.corpora:
+            if "validation" not in splits(loaded.corpora[corpus]):
+                lacking.setdefault(corpus, []).append(name)
     return [_how_to_validate(loaded, corpus, names) for corpus, names in lacking.items()]
 
 

@@ -18,7 +18,7 @@ from pipelines import params
 from pipelines.clips.corpora import selection
 from pipelines.clips.datasets import locations
 from pipelines.graph.registry import kind_writing
-from pipelines.params import Params, inheritance, yaml_files
+from pipelines.params import Params, inheritance
 from pipelines.runtime import experiments, tracking
 from pipelines.runtime.dvc import cells_file, sources
 from pipelines.runtime.scheduler.repro import repro
@@ -107,13 +107,20 @@ def reduced(root: Path, loaded: Params) -> dict[Path, Any]:
     are made absolute.
     """
     files = (Path("params.yaml"), params.FILES["recipes"], params.FILES["methods"])
-    tree, recipes, methods = (_copy_without_aliases(yaml_files.read(root / file)) for file in files)
+    tree = {"version": params.VERSION, **_copy_without_aliases(loaded.expanded.tree)}
+    tree.pop("comparisons", None)  # the tree has what they generate
+    recipes, methods = tree.pop("recipes"), tree.pop("methods")
     # With their aliases written out, all recipes would take each stage seconds to parse.
-    methods = _used_profiles(_copy_without_aliases(inheritance.completed(methods)), loaded)
+    methods = _used_profiles(methods, loaded)
     recipes = {name: steps for name, steps in recipes.items() if name in loaded.degradations}
     trainable = list(tree.get("starts", {}).values())
     for profiles in methods.values():
         trainable += profiles.values()
+    for name, experiment in loaded.experiments.items():
+        if experiment.overrides:
+            whole = loaded.profile_of(name).model_dump(mode="json")["training"]
+            tree["experiments"][name]["training"] = whole
+            trainable.append(tree["experiments"][name])
     for entry in trainable:
         if entry.get("training"):
             _shorten(entry["training"])

@@ -90,9 +90,10 @@ def _samples_differ(root: Path, loaded: Params, experiment: Experiment, recipe: 
     from pipelines.clips.levels import to_frame  # these import torch, which takes seconds
     from pipelines.training.batches import samplers
 
-    hr = root / layout.HR / experiment.corpus
-    lr = root / layout.LR / experiment.corpus / experiment.degradation
-    is_stored = experiment.degradation != IN_STEP
+    corpus, degradation = experiment.pairs[0]  # earlier releases had only one
+    hr = root / layout.HR / corpus
+    lr = root / layout.LR / corpus / degradation
+    is_stored = degradation != IN_STEP
     flips = is_stored and bool(recipe.allowed_flips) and not recipe.keep_misregistration
     if not flips and not recipe.selects:
         return False
@@ -105,7 +106,7 @@ def _samples_differ(root: Path, loaded: Params, experiment: Experiment, recipe: 
             if any(is_flat(to_frame(frame)) for frame in source.middle(view, samplers.CPU)["hr"]):
                 return True
     except VSRError:
-        steps = all_steps(loaded.recipes.get(experiment.degradation, []))
+        steps = all_steps(loaded.recipes.get(degradation, []))
         mirrors = {"horizontal", "vertical"} & set(recipe.allowed_flips)
         is_duf = any(getattr(step, "convention", None) == "duf" for step in steps)
         return flips and bool(mirrors) and is_duf

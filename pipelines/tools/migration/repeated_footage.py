@@ -30,11 +30,11 @@ def convert(entries: Entries, root: Path, loaded: Params) -> None:
         corpora = set(overlaps.held_out_corpora(loaded, network)).difference(study.unavailable)
         if training is None or not corpora or f"--{held_out.SELECTOR}" in entry["cmd"]:
             continue
-        manifests = [root / layout.HR / name / MANIFEST for name in (training.corpus, *corpora)]
+        manifests = [root / layout.HR / name / MANIFEST for name in (*training.corpora, *corpora)]
         if not all(manifest.is_file() for manifest in manifests):
             entry["cmd"] += guidance.options({held_out.SELECTOR: ["unknown"]})
             continue
-        values = held_out.values(study, network, training.corpus)
+        values = held_out.values(study, network)
         entry["cmd"] += values["options"]
         added = [lockfile.item(path, str(dvc_hash(root, path))) for path in values["held_out"]]
         entry["deps"] = [*entry["deps"], *added]
@@ -55,11 +55,12 @@ def _chose_on_copies(root: Path, loaded: Params, network: str) -> bool:
         return False
     from pipelines.training.batches import clip_sets, samplers  # these import torch
 
-    stored = root / layout.LR / experiment.corpus / experiment.degradation
+    corpus, degradation = experiment.pairs[0]  # earlier releases had only one
+    stored = root / layout.LR / corpus / degradation
     plain = recipe.model_copy(update={"augment": None})  # its code need not be loaded
     try:
-        lr = None if experiment.degradation == IN_STEP else Store(stored)
-        source = samplers.source(plain, Store(root / layout.HR / experiment.corpus), lr, {})
+        lr = None if degradation == IN_STEP else Store(stored)
+        source = samplers.source(plain, Store(root / layout.HR / corpus), lr, {})
     except VSRError as error:  # it names the copies if no other clip remains
         return clip_sets.REPEATS in str(error)
     return any(clip_sets.REPEATS in note for note in getattr(source, "notes", ()))

@@ -44,17 +44,18 @@ def was_wrong(root: Path, loaded: Params, name: str, recipe: Schedule) -> bool:
 
 
 def _flips_turned_the_blur(setup: Setup, recipe: Training) -> bool:
+    corpus, degradation = setup.entry.pairs[0]  # earlier releases had only one
     try:
-        turning = setup.turning_flips(recipe)
+        turning = setup.turning_flips(recipe, corpus, degradation)
     except VSRError:  # the clips are not here, so only built-in steps tell
-        turning = symmetry.turning_steps(setup.loaded.recipes.get(setup.entry.degradation, []))
+        turning = symmetry.turning_steps(setup.loaded.recipes.get(degradation, []))
     return not turning.isdisjoint(recipe.allowed_flips)
 
 
 def _spanned_cuts(setup: Setup, recipe: Training) -> bool:
     if recipe.within_shots is not None:
         return False
-    corpus = setup.entry.corpus
+    corpus = setup.entry.corpora[0]
     if (setup.root / layout.HR / corpus / MANIFEST).is_file():
         cuts, _ = cuts_to_avoid(setup.loaded, corpus, recipe, setup.root / layout.HR)
         return bool(cuts)

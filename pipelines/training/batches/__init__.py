@@ -7,6 +7,7 @@ Read `samplers.py` first: a `Source` gives the batch of a step.
   that a flip must keep.
 - `crops.py` cuts the crops from the stores that `pair_checks.py` has checked. `flow_crops.py` does
   so for flow networks. `latents.py` adds the stored latents of diffusion.
+- `mixed.py` draws from several sources, for several corpora or degradations.
 - `dropped_frames.py` feeds every n-th frame of any source to a network that multiplies the frame
   rate. `inner_tasks.py` degrades its stored crops once more, for meta-learning.
 - `batch.py` stacks samples into a `Batch`.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import torch
@@ -23,7 +23,8 @@ class Captions:
     """The text of each clip of a corpus.
 
     Args:
-        hr: the store of its HR clips, which has the captions.
+        hr: the store of its HR clips, which has the captions. For several corpora, the store of
+            each by the prefix of its clips' names.
         prompt: the text of the clips without a caption.
         training: the recipe.
 
@@ -31,8 +32,10 @@ class Captions:
         VSRError: the captions are damaged, or the recipe is one of meta-learning.
     """
 
-    def __init__(self, hr: Path, prompt: str, training: Training) -> None:
-        captions = stored.read(hr)
+    def __init__(self, hr: Path | Mapping[str, Path], prompt: str, training: Training) -> None:
+        captions: dict[str, str] = {}
+        for prefix, store in ({"": hr} if isinstance(hr, Path) else hr).items():
+            captions |= {prefix + clip: text for clip, text in stored.read(store).items()}
         if captions and training.meta:
             raise VSRError(
                 "meta-learning takes no captions: remove `meta` from the recipe, or `captions` "

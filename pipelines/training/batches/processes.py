@@ -58,7 +58,7 @@ class SampleProcesses:
     """
 
     def __init__(self, finish: Finish) -> None:
-        self._finish = finish
+        self.finish = finish
         self._count = torch.get_num_threads()
         self._pool: ProcessPoolExecutor | None = None
         self._starting = threading.Lock()
@@ -88,7 +88,7 @@ class SampleProcesses:
             VSRError: `finish` raised it, or a process has died.
         """
         if is_debugging():
-            return [self._finish(*job) for job in jobs]
+            return [self.finish(*job) for job in jobs]
         pool = self._started()
         try:
             futures = [pool.submit(_run, _to_arrays(crop), *rest) for crop, *rest in jobs]
@@ -107,7 +107,7 @@ class SampleProcesses:
                 remote = files.remote()
                 relay = Relay(remote) if remote else None
                 self._position = fork.RawArray(ctypes.c_char, _POSITION_BYTES)
-                inherited = self._finish, relay, self._position
+                inherited = self.finish, relay, self._position
                 self._pool = ProcessPoolExecutor(self._count, fork, _begin, inherited)
                 self._pool.submit(int).result()  # the first job forks all processes
                 if relay:

@@ -511,7 +511,7 @@ def source(
     lr: Store | None,
     priors: Mapping[str, Store],
     cuts: Cuts | None = None,
-) -> Source:
+) -> Stored | Degraded:
     """Create the source of training clips for a recipe.
 
     A recipe without a `degradation` gets `Stored`, which crops the store `lr` and the `priors`. One

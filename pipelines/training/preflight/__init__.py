@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
+from itertools import pairwise
 
 import torch
 
@@ -21,10 +22,12 @@ from models import Network
 from models.common.registry import is_foreign
 from pipelines import networks, weights
 from pipelines.degradations import recipes
+from pipelines.degradations.draw import scale_of, time_scale_of
 from pipelines.own_code import fresh
 from pipelines.params import Baseline, Experiment, Params, Training, splits
 from pipelines.params.optimisation import OwnDiscriminator
 from pipelines.params.own_code import entries_in
+from pipelines.params.references import place_of
 from pipelines.priors import assignment
 from pipelines.restoring.devices import gpu_allowed
 from pipelines.support.console import notes
@@ -44,13 +47,15 @@ def check(loaded: Params, name: str) -> None:
             uses, or the weights of a loss or an encoder are missing, or the rehearsal fails.
     """
     experiment = loaded.experiments[name]
-    profile = loaded.methods[experiment.method][experiment.profile]
+    profile = loaded.profile_of(name)
     training = experiment.training(profile)
     try:
         with torch.device("meta"):  # without memory for parameters
             network = networks.restorer(networks.create(experiment.method, **profile.arguments))
         if training is not None:
-            _check_splits(loaded, experiment.corpus)
+            for corpus in experiment.corpora:
+                _check_splits(loaded, corpus)
+            _check_mix(loaded, experiment, network)
             check_discriminator(network, training)
             objective.backbones(training.losses)
             recipes.check(training.degradation or [])
@@ -62,7 +67,7 @@ def check(loaded: Params, name: str) -> None:
             with fresh.comparing():
                 notes.show(rehearsal.rehearse(_with_layers(loaded, name), training))
     except VSRError as error:
-        raise VSRError(f"params.yaml: experiments.{name}: {error}") from error
+        raise VSRError(f"params.yaml: {place_of(loaded, name)}: {error}") from error
 
 
 def check_baseline(loaded: Params, name: str) -> None:
@@ -105,7 +110,7 @@ def _with_layers(loaded: Params, name: str) -> Network:
     the network of the experiment's initial checkpoint.
     """
     experiment = loaded.experiments[name]
-    profile = loaded.methods[experiment.method][experiment.profile]
+    profile = loaded.profile_of(name)
     network = networks.create(experiment.method, **profile.arguments)
     if network.state_dict() or not network.needs_weights:
         return network
@@ -118,6 +123,26 @@ def _with_layers(loaded: Params, name: str) -> Network:
             f"`method: {network.name}` and `weights`."
         )
     return networks.load(weights.checkpoint(start.weights, start.sha256), network.name)
+
+
+def _check_mix(loaded: Params, experiment: Experiment, network: Network) -> None:
+    """Check that an experiment's degradations give samples that fit one batch and its network."""
+    listed = [name for name in experiment.degradations if name in loaded.recipes]
+    for name, other in pairwise(listed):
+        for what, measure in ("scales", scale_of), ("frame rates", time_scale_of):
+            if measure(loaded.recipes[name]) != measure(loaded.recipes[other]):
+                raise VSRError(
+                    f"{name} and {other} have different {what}, so their samples cannot be in one "
+                    "batch: train a network for each."
+                )
+    # A network without layers, such as `image`, gets its scale from its initial checkpoint.
+    if listed and network.state_dict() and not network.any_scale:
+        scale = scale_of(loaded.recipes[listed[0]])[0]
+        if scale != network.scale:
+            raise VSRError(
+                f"the network has the scale {network.scale:g} and {listed[0]} has {scale:g}: train "
+                "it on clips of its scale, or correct `scale` in its class or profile."
+            )
 
 
 def _check_splits(loaded: Params, corpus: str) -> None:

@@ -37,7 +37,7 @@ def test_a_stage_depends_only_on_what_it_reads():
     loaded = params.load()
     both = params.Baseline(method="seem_lite", profile="shipped", prior=["motion", "segments"])
     loaded = loaded.model_copy(update={"baselines": loaded.baselines | {"both": both}})
-    graph = dvc_yaml.graph(Study(loaded))
+    graph = dvc_yaml.cells(Study(loaded))["graph"]
 
     def data(item):
         paths = [item.get("lr"), item.get("checkpoint"), *item["priors"]]

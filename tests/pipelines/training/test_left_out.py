@@ -138,7 +138,7 @@ def test_a_training_needs_no_corpus_that_cannot_hold_its_clips():
 
 def test_a_training_waits_for_the_available_test_corpora_however_many_there_are():
     def slot(made, **facts):
-        item = dvc_yaml.graph(Study(checked(made), **facts))["train"]["wide_1"]
+        item = dvc_yaml.cells(Study(checked(made), **facts))["graph"]["train"]["wide_1"]
         return {path for path in item["held_out"] if path.startswith("data/hr")}, item["options"]
 
     made = study()

@@ -23,8 +23,9 @@ def marked(cells: Iterable[Cell], loaded: Params, root: Path) -> list[Cell]:
     divided_splits = cache(partial(_divided_splits, root))
     results = []
     for cell in cells:
-        trained_on = {each.corpus for each in overlaps.trainings_behind(loaded, cell.method)}
-        shares_video = cell.corpus in trained_on and cell.split in divided_splits(cell.corpus)
+        trainings = overlaps.trainings_behind(loaded, cell.method)
+        is_trained_on = any(cell.corpus in each.corpora for each in trainings)
+        shares_video = is_trained_on and cell.split in divided_splits(cell.corpus)
         is_leaked = shares_video or overlaps.may_have_seen(loaded, cell.method, cell.corpus)
         if is_leaked and LEAKED not in cell.caveats:
             cell = cell.model_copy(update={"caveats": (*cell.caveats, LEAKED)})

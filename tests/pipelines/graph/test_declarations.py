@@ -40,8 +40,8 @@ def test_a_stage_depends_only_on_what_it_reads():
     graph = dvc_yaml.cells(Study(loaded))["graph"]
 
     def data(item):
-        paths = [item.get("lr"), item.get("checkpoint"), *item["priors"]]
-        return [path for path in paths if path and not path.startswith("data/code/")]
+        paths = item.get("reads") or item["priors"]
+        return [path for path in paths if not path.startswith("data/code/")]
 
     assert data(graph["train"]["basicvsr_bi"]) == ["data/lr/parallax/bi_x4"]
     assert data(graph["train"]["ada_lite"]) == ["data/trained/ada_lite_fixed"]

@@ -139,7 +139,7 @@ def test_a_training_needs_no_corpus_that_cannot_hold_its_clips():
 def test_a_training_waits_for_the_available_test_corpora_however_many_there_are():
     def slot(made, **facts):
         item = dvc_yaml.cells(Study(checked(made), **facts))["graph"]["train"]["wide_1"]
-        return {path for path in item["held_out"] if path.startswith("data/hr")}, item["options"]
+        return {path for path in item["reads"] if path.startswith("data/hr")}, item["options"]
 
     made = study()
     assert slot(made) == ({"data/hr/reds4/manifest.parquet"}, " --held-out reds4")

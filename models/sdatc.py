@@ -110,6 +110,9 @@ class SDATC(GuidedSampler, Network):
         cfw_growth: width of the layers inside the dense blocks of the module "cfw".
         trailing: whether sampling ends one interval before the time step 0, see
             `models.diffusion.noise.steps`.
+        aided: whether the denoiser's input is a linear estimate of the clean latents instead of the
+            noisy ones, see `models.diffusion.noise.linear_residual`. This is an aid for a short
+            training, which the paper does not have.
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -126,6 +129,7 @@ class SDATC(GuidedSampler, Network):
         "prompting": "capm",
         "cfw_growth": 32,
         "trailing": False,
+        "aided": False,
     }
 
     def __init__(
@@ -167,6 +171,7 @@ class SDATC(GuidedSampler, Network):
         prompting: str = "capm",
         cfw_growth: int = 32,
         trailing: bool = False,
+        aided: bool = False,
     ) -> None:
         super().__init__()
         self._check_choices(stage, predicts, modules, pretrained)
@@ -194,7 +199,9 @@ class SDATC(GuidedSampler, Network):
             tile=tile,
             cfw_growth=cfw_growth,
         )
-        check_booleans(self.name, vae_attention=vae_attention, usm=usm, trailing=trailing)
+        check_booleans(
+            self.name, vae_attention=vae_attention, usm=usm, trailing=trailing, aided=aided
+        )
         self._check_ablations(stage, modules, cleaner, usm, prompting)
         levels = check_widths(self.name, "channels", channels)
         vae_levels = check_widths(self.name, "vae_channels", vae_channels)
@@ -224,6 +231,7 @@ class SDATC(GuidedSampler, Network):
         self.prompting = prompting
         self.cfw_growth = cfw_growth
         self.trailing = trailing
+        self.aided = aided
         self.schedule = noise.scaled_linear()
         self.dcm = (
             CLEANERS[cleaner](
@@ -498,6 +506,9 @@ class SDATC(GuidedSampler, Network):
 
     def predict(self, noisy: Tensor, condition: Tensor, times: Tensor) -> Tensor:
         """Run the denoiser on latents and a condition (N, C, h, w), at the time steps (N,)."""
+        if self.aided:
+            alpha, sigma = self.schedule.at(times, noisy)
+            noisy = condition + noise.linear_residual(noisy, condition, alpha, sigma)
         control = self.control(noisy, condition, times)
         context = self.prompt.expand(len(noisy), -1, -1)
         unet = self.frozen["unet"].module(noisy) if "unet" in self.frozen else self.unet

@@ -27,9 +27,6 @@ from models.diffusion.sdatc.prompts import CompressionPrompts
 from models.diffusion.sdatc.refining import SpatioTemporalAttention
 from models.diffusion.sdatc.sampler import GuidedSampler
 
-RESIDUAL = 0.1
-"""The assumed standard deviation of the difference between the true latents and the condition."""
-
 WEIGHTS = shipped(
     "sdatc_lite",
     "2cb866bbdb77712646b01760805c7ed76ee6bfbb01eb9ad7bee9a62b71916223",
@@ -123,11 +120,9 @@ class SDATCLite(GuidedSampler, DiffusionOnLite):
         return imresize(clip.flatten(0, 1), 4).unflatten(0, clip.shape[:2])
 
     def predict(self, noisy: Tensor, condition: Tensor, times: Tensor) -> Tensor:
-        # The input is the best linear estimate of the residual, so the network need not learn to
-        # ignore strong noise (after c_skip of Karras et al., NeurIPS 2022, Sec. 5).
         sigma = self.sigma[times].view(-1, 1, 1, 1)
         alpha = (1 - sigma**2).sqrt()
-        estimate = (noisy - alpha * condition) * alpha / (alpha**2 + (sigma / RESIDUAL) ** 2)
+        estimate = noise.linear_residual(noisy, condition, alpha, sigma)
         return self.denoiser(estimate, condition, times)
 
     def refine(self, condition: Tensor, flow: Tensor) -> Tensor:

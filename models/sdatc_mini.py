@@ -63,6 +63,7 @@ class SDATCMini(SDATC):
         prompting: str = "capm",
         cfw_growth: int = 32,
         trailing: bool = False,
+        aided: bool = False,
     ) -> None:
         super().__init__(
             **{name: value for name, value in locals().items() if name not in ("self", "__class__")}

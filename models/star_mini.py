@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from models.autoencoder import Autoencoder
 from models.common.base import BASES
@@ -67,6 +67,10 @@ class STARMini(HintedSampler, Network):
             it restores, or "bicubic" as it does when it trains.
         trailing: whether sampling ends one interval before the time step 0, see
             `models.diffusion.noise.steps`.
+        aided: whether the denoiser gets two aids for a short training, which the paper does not
+            have: its input is a linear estimate of the clean latents instead of the noisy ones (see
+            `models.diffusion.noise.linear_residual`), and it has no dropout. Without them, noise
+            leaks through a narrow denoiser into the frames.
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -74,7 +78,7 @@ class STARMini(HintedSampler, Network):
 
     scale = 4
     needs_truth = True
-    added_options = {"local": "both", "hint": "bilinear", "trailing": False}
+    added_options = {"local": "both", "hint": "bilinear", "trailing": False, "aided": False}
 
     def __init__(
         self,
@@ -99,6 +103,7 @@ class STARMini(HintedSampler, Network):
         local: str = "both",
         hint: str = "bilinear",
         trailing: bool = False,
+        aided: bool = False,
     ) -> None:
         super().__init__()
         levels = check_widths(self.name, "channels", channels)
@@ -113,7 +118,7 @@ class STARMini(HintedSampler, Network):
             groups=groups,
         )
         check_positive(self.name, steps=steps, first=first, chunk=chunk, overlap=overlap, seed=seed)
-        check_booleans(self.name, trailing=trailing)
+        check_booleans(self.name, trailing=trailing, aided=aided)
         for option, value, forms in (
             ("predicts", predicts, PREDICTIONS),
             ("liem", liem, gates.FORMS),
@@ -143,6 +148,7 @@ class STARMini(HintedSampler, Network):
         )
         self.chunk, self.overlap = chunk, overlap
         self.trailing = trailing
+        self.aided = aided
         self.upsample_hint = BASES[hint]
         self.schedule = noise.shifted_cosine()
         self.vae = Autoencoder(vae_levels, vae_layers, latents, groups, False, base)
@@ -152,6 +158,9 @@ class STARMini(HintedSampler, Network):
                 latents, levels, attention, blocks, head, heads, context, groups, liem, local
             )
         )
+        for layer in self.denoiser.modules():
+            if aided and isinstance(layer, nn.Dropout):
+                layer.p = 0
         self.register_buffer("text", torch.zeros(1, 1, context))
 
     @property

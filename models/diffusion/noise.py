@@ -17,6 +17,9 @@ from torch import Tensor
 LEVELS = 1000
 """Number of time steps in training, in order of increasing noise."""
 
+RESIDUAL = 0.1
+"""The assumed standard deviation of the difference between the true latents and their condition."""
+
 
 @dataclass(frozen=True)
 class Schedule:
@@ -66,6 +69,15 @@ def shifted_cosine(bound: float = 15, least: float = 2, most: float = 4) -> Sche
     ratio = ratio - 2 * (clean * math.log(least) + (1 - clean) * math.log(most))
     sigma = torch.sigmoid(-ratio).sqrt()
     return Schedule(sigma[0] + (sigma - sigma[0]) * (1 - sigma[0]) / (sigma[-1] - sigma[0]))
+
+
+def linear_residual(noisy: Tensor, condition: Tensor, alpha: Tensor, sigma: Tensor) -> Tensor:
+    """The best linear estimate of the clean latents minus their condition, given noisy latents.
+
+    A denoiser with this input need not learn to ignore strong noise (after c_skip of Karras et al.,
+    NeurIPS 2022, Sec. 5).
+    """
+    return (noisy - alpha * condition) * alpha / (alpha**2 + (sigma / RESIDUAL) ** 2)
 
 
 def steps(

@@ -23,6 +23,7 @@ class HintedSampler:
     first: int
     seed: int
     trailing = False
+    aided = False
 
     def denoise(self, latents: Tensor, condition: Tensor) -> tuple[Tensor, dict[str, Tensor]]:
         """Add noise of a random level to the true latents (N, T, C, h, w), and remove it.
@@ -34,9 +35,7 @@ class HintedSampler:
         added = torch.randn_like(latents)
         alpha, sigma = self.schedule.at(times, latents)
         noisy = alpha * latents + sigma * added
-        predicted = self.denoiser.predict(
-            noisy, condition, times, self.text.expand(len(noisy), -1, -1)
-        )
+        predicted = self._predict(noisy, condition, times)
         target = (
             alpha * added - sigma * latents if self.predicts == "velocity" else latents - condition
         )
@@ -61,7 +60,6 @@ class HintedSampler:
             1,
             *hint.shape[1:],
         )  # the same noise for all clips, so that the result does not depend on the batch
-        text = self.text.expand(len(hint), -1, -1)
         alpha, sigma = (
             float(self.schedule.alpha[self.first]),
             float(self.schedule.sigma[self.first]),
@@ -71,9 +69,7 @@ class HintedSampler:
         for time, following in noise.steps(self.steps, self.first, self.trailing):
             alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
             times = torch.full((len(hint),), time, device=hint.device)
-            clean = self._clean(
-                latents, hint, self.denoiser.predict(latents, hint, times, text), alpha, sigma
-            )
+            clean = self._clean(latents, hint, self._predict(latents, hint, times), alpha, sigma)
             mean, variance = noise.posterior(
                 self.schedule, time, following, latents, second_order(time, following, clean)
             )
@@ -81,6 +77,12 @@ class HintedSampler:
             if following is not None:
                 latents = latents + variance**0.5 * noise.draw(shape, hint, generator)
         return latents
+
+    def _predict(self, noisy: Tensor, hint: Tensor, times: Tensor) -> Tensor:
+        """The denoiser's output for noisy latents and their hint, at the time steps (N,)."""
+        if self.aided:
+            noisy = hint + noise.linear_residual(noisy, hint, *self.schedule.at(times, noisy))
+        return self.denoiser.predict(noisy, hint, times, self.text.expand(len(noisy), -1, -1))
 
     def _clean(
         self,

@@ -72,6 +72,28 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
   small_tuned:
     options: *small_edvr
     training: &small_edvr_tuned {<<: *small_edvr_training, iterations: 500}
+  # The profiles `compared` are the small size of a comparison, whose budget replaces their steps and samples. The study
+  # `initial_checkpoints` chose their learning rates, and trains their shipped weights.
+  compared:
+    options: {channels: 16, extraction_blocks: 1, reconstruction_blocks: 2, groups: 1, upsample_channels: 8, base: bicubic}
+    training: &compared
+      initial: near_base
+      iterations: 3000
+      batch: 2
+      crop: 24
+      clip_length: 5
+      rate: 2.5e-3
+      final_rate: 1.0e-5
+      warmup: 20
+      optimiser: {kind: muon, betas: [0.95, 0.99], decay: 0.05}
+      losses: *charbonnier
+      precision: float32
+      mirror: false
+      recompute: false
+      clip_gradients: 1.0
+      validate_every: 500
+      seed: 0
+      ema: null
 
 edvr_l:                         # twice as wide and four times as deep
   without_tsa:
@@ -186,6 +208,9 @@ basicvsr:                       # CVPR 2021
   claims:                       # and the control for SEEM, trained for as many further steps
     options: *claims_basicvsr
     training: &claims_seem {<<: *claims, iterations: 3400, rate: 1.0e-3}
+  compared:
+    options: &compared_basicvsr {channels: 16, blocks: 6, upsample_channels: 8, base: bicubic, flow: dis}
+    training: {<<: *compared, rate: 2.5e-3}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
@@ -366,6 +391,9 @@ seem_basicvsr:
   claims:                       # the study claims_seem; nothing is frozen
     options: {<<: *claims_basicvsr, aided: true}
     training: *claims_seem
+  compared:
+    options: {<<: *compared_basicvsr, aided: true}
+    training: {<<: *compared, rate: 2.5e-3}
   claims_zeroed:
     options: {<<: *claims_basicvsr, aided: true, zeroed: true}
     training: *claims_seem
@@ -470,6 +498,9 @@ basicvsr_plusplus_dcgu:
   claims_square:
     options: {<<: *claims_dcgu, points: square, gate: false, gps: false, range_filter: none}
     training: *claims_any_scale
+  compared:
+    options: {<<: *claims_dcgu_v2, channels: 12, blocks: 1, outer_blocks: 1, hidden: 16}
+    training: {<<: *compared, rate: 2.5e-3}
   context_bicubic:              # DCGU, Table 4
     options: {<<: *dcgu, context: bicubic}
     training: *published_any_scale_plusplus
@@ -639,6 +670,9 @@ dap_64:                         # WACV 2023; the authors published no code, so s
   claims_none:
     options: {<<: *claims_dap, offsets: false, pyramid: false, attention: false}
     training: *claims_dap_training
+  compared:
+    options: {<<: *claims_dap, encoder_channels: 8, blocks: 2}
+    training: {<<: *compared, rate: 2.5e-3, losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]}
 dap_128:
   published:
     as_published: true
@@ -653,6 +687,9 @@ rdg: &rdg                       # CVPR 2025
     training: *rdg_training
   paper:                        # the paper's variant where it differs from the released network
     options: {variant: paper}
+    training: *rdg_training
+  video:                        # for ordinary video: a flow model gives the motion, and there are no G-buffers
+    options: {variant: paper, surfaces: false}
     training: *rdg_training
   small:
     options: {channels: 16, base: bicubic}
@@ -672,6 +709,12 @@ rdg_s:
   claims_motion:
     options: {<<: *claims_rdg_s, surfaces: false}
     training: *claims_rdg
+  compared:                     # as `video`
+    options: {<<: *claims_rdg_s, channels: 8, surfaces: false}
+    training:
+      <<: *compared
+      rate: 2.5e-3
+      losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 1, squared: true}]
 
 sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps
   denoiser:                     # starts from Stable Diffusion 2.1
@@ -820,6 +863,22 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
   claims_without_stam:
     options: {<<: *claims_denoiser, stage: decoder, modules: [dcm, capm]}
     training: {<<: *claims_decoder, groups: [*rest, *capm]}
+  compared_denoiser:
+    options: &compared_sdatc {stage: denoiser, dcm_blocks: 2, dcm_heads: 2, dcm_hidden: 8, channels: [8, 8], attention: [false, false], head: 8,
+                              control_channels: 8, control_multiples: [1, 1], vae_channels: [8, 8, 16], groups: 4, cfw_growth: 8, steps: 2,
+                              trailing: true, aided: true}
+    training: &compared_denoiser
+      <<: *compared
+      initial: default
+      rate: 2.5e-3
+      groups: [{prefix: vae., rate: 0, frozen: 0}]
+      losses: [{kind: own, weight: 0.05, of: residual}, {kind: l1, weight: 1, of: cleaned}]
+  compared:                     # starts from `compared_denoiser`
+    options: {<<: *compared_sdatc, stage: decoder}
+    training:
+      <<: *compared_denoiser
+      groups: [*rest, *capm, *stam, {prefix: cfw., rate: 1, frozen: 0}]
+      losses: [{kind: l1, weight: 1}, {kind: frame_difference, weight: 0.5}]
 star_mini:                      # arXiv:2501.02976
   small: &small_star
     training: &small_star_training
@@ -849,6 +908,15 @@ star_mini:                      # arXiv:2501.02976
   claims_without_frequency:
     options: {<<: *claims_star, frequency: none}
     training: {<<: *claims_star_training, losses: [*star_residual]}
+  compared:
+    options: {channels: [12, 12], attention: [false, false], head: 12, vae_channels: [8, 8, 16], groups: 4, steps: 2, frequency: decoded,
+              hint: bicubic, trailing: true, aided: true}
+    training:
+      <<: *compared
+      initial: default
+      rate: 2.5e-3
+      groups: [{prefix: vae., rate: 0, frozen: 0}]
+      losses: [*star_residual, {kind: own, weight: 100, of: frequency}]
 
 # Degraded in the training step by `realworld_x4` and `realworld_image_x4`. Their steps are repeated here, because a training depends only on its own recipe.
 
@@ -1213,6 +1281,10 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
     adaptation: &inner_loop {steps: 1, rate: 0.01, optimiser: sgd, kernel: oracle, between: true}
   claims_3_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 3}}
   claims_10_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 10}}
+  compared:                     # stage 2 and, when restoring, stage 3
+    options: {<<: *claims_ada, blocks: 10}
+    training: {<<: *compared, rate: 2.5e-3, losses: *ada_losses, drop_frames: true, meta: {steps: 2, rate: 0.01, order: 1}}
+    adaptation: *ada_adapts
 zooming_slowmo:                 # CVPR 2020: clips of seven frames, of which the network gets four
   published:
     as_published: true

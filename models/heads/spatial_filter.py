@@ -11,9 +11,6 @@ from torch.autograd.function import once_differentiable
 from models.native.filtering import filter_candidates, filter_gradients
 from models.native.routine import Context, supported
 
-_SMALL_PRODUCT = 400
-"""Multiplications below which PyTorch multiplies two matrices of a batch slowly, without BLAS."""
-
 
 class SpatialFilter(torch.autograd.Function):
     """Filters weighted LR candidates channel by channel, as differences from the centre pixel:
@@ -62,12 +59,7 @@ class SpatialFilter(torch.autograd.Function):
     @once_differentiable
     def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor | None, ...]:
         candidates, centre, weights, filters, phases = ctx.saved_tensors
-        small = len(phases) > 1 and gradient[0].numel() < _SMALL_PRODUCT
-        if (
-            small
-            and max(map(len, ctx.taps)) <= 2
-            and supported(gradient, candidates, weights, filters)
-        ):
+        if max(map(len, ctx.taps)) <= 2 and supported(gradient, candidates, weights, filters):
             d_candidates, *others = filter_gradients(
                 gradient, candidates - centre[:, None], weights, filters, phases, ctx.taps
             )

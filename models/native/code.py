@@ -8,6 +8,7 @@ Python's own `for` and `if` are therefore unrolled or decided while the code is 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -124,6 +125,23 @@ class Value:
         for _ in range(4):
             power *= power
         return self.at_least(0.0).add_product(distance / power, -0.5)
+
+    def exp(self) -> Value:
+        """e to the power of a vector of numbers up to 0, to within 2e-7."""
+        exponent = (self * math.log2(math.e)).at_least(-127.0)
+        whole = (exponent + 0.5).floor()
+        rest, series = (exponent - whole) * math.log(2), self.like(1 / math.factorial(7))
+        for degree in reversed(range(7)):
+            series = self.like(1 / math.factorial(degree)).add_product(series, rest)
+        power_bits = ((whole + 127.0) * 2.0**23).to_integers()  # those of the float 2^whole
+        return series * Value(self.code, self.code.builder.bitcast(power_bits.raw, self.raw.type))
+
+    def exchanged(self, distance: int) -> Value:
+        """Every lane exchanged with the one at `distance`, a power of two, in pairs."""
+        lanes = ir.VectorType(INT32, self.code.lanes)(
+            [lane ^ distance for lane in range(self.code.lanes)]
+        )
+        return Value(self.code, self.code.builder.shuffle_vector(self.raw, self.raw, lanes))
 
     def repeated(self, times: int) -> Value:
         """The first lanes, each `times` times in a row."""

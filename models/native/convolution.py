@@ -6,12 +6,13 @@ from functools import cache
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
 from models.common.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
-from models.native import channelwise, moving, pointwise, private_torch
+from models.native import channelwise, layouts, moving, pointwise, private_torch
 from models.native.blocks import fused_version
 from models.native.gradients import Convolution, ResidualBlock
-from models.native.routine import channels_last, inferring, supported
+from models.native.routine import channels_last, in_float32, inferring, supported
 from models.native.winograd import ROWS, TILE
 
 MIN_PIXELS, KERNELS_PER_PIXEL = 16 * 16, 64
@@ -19,6 +20,9 @@ MIN_PIXELS, KERNELS_PER_PIXEL = 16 * 16, 64
 
 There are as many kernels as input channels times output channels.
 """
+
+MIN_BATCHED_PIXELS = 8 * 8
+"""In training, frames of so many pixels reach these limits together with their batch."""
 
 MAX_KERNELS = 512 * 512
 """Limits the memory of the transformed kernels, to 38 MB for 3x3."""
@@ -48,8 +52,8 @@ def use_native(network: nn.Module) -> None:
         elif type(module) is nn.PixelShuffle and module.upscale_factor <= moving.MAX_SCALE:
             module.__class__ = NativePixelShuffle
             _load_inference()
-        elif fused := fused_version(type(module)):
-            module.__class__ = fused
+        elif faster := layouts.channels_last_version(module) or fused_version(type(module)):
+            module.__class__ = faster
 
 
 def has_hooks(layer: nn.Module) -> bool:
@@ -132,25 +136,31 @@ class NativeConv2d(nn.Conv2d):
     def is_native(self, x: Tensor) -> bool:
         """Whether native code can convolve this input, and is faster."""
         weight = self.weight
-        if not supported(x, weight) or torch.is_autocast_enabled("cpu") or x.dim() != 4:
+        if not in_float32(x, weight) or x.dim() != 4:
             return False
-        _, channels, height, width = x.shape
+        count, channels, height, width = x.shape
+        pixels = height * width
+        # Without gradients only the frame counts, so that its bits do not depend on its batch.
+        if torch.is_grad_enabled() and pixels >= MIN_BATCHED_PIXELS:
+            pixels *= count
         smallest = max(MIN_PIXELS, channels * self.out_channels // KERNELS_PER_PIXEL)
-        return channels == weight.shape[1] and height * width >= smallest
+        return channels == weight.shape[1] and pixels >= smallest
 
 
 class PointwiseConv2d(nn.Conv2d):
     """A 1x1 convolution that uses native code in float32 on a CPU while gradients are off.
 
+    With gradients it is a linear layer there, whose result is channels-last for every input.
     Otherwise it uses PyTorch's operator.
     """
 
     def forward(self, x: Tensor) -> Tensor:
-        return (
-            pointwise.convolve([x], self.weight, self.bias)
-            if self.is_native(x)
-            else super().forward(x)
-        )
+        if self.is_native(x):
+            return pointwise.convolve([x], self.weight, self.bias)
+        if torch.is_grad_enabled() and in_float32(x, self.weight) and x.dim() == 4:
+            pixels = x.movedim(1, -1).contiguous()
+            return F.linear(pixels, self.weight.flatten(1), self.bias).movedim(-1, 1)
+        return super().forward(x)
 
     def is_native(self, *parts: Tensor) -> bool:
         """Whether native code can convolve these tensors' concatenated channels, and is faster."""

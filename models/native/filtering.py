@@ -6,10 +6,13 @@ With PyTorch's operators, every candidate takes two passes over the HR features.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import reduce
+from operator import add
 
 from torch import Tensor, zeros_like
 
 from models.native.code import Array, Code, Value, Variable
+from models.native.pointwise import WIDEST
 from models.native.routine import LANES, Routine
 
 
@@ -98,31 +101,33 @@ def _gradients(
 ) -> None:
     """A row of `taps` has a local candidate, and a global one or -1.
 
-    Sums have the order and the rounding of PyTorch's operators, so trainings keep their weights.
+    Narrow vectors sum in the order of the widest, which gives the same bits.
     """
     count, pixels, channels = gradient.shape
 
-    def add(target: Array, value: Value) -> None:
-        target.store(target.vector(mask) + value, mask)
+    def differentiate(tap: Value, lr: Value, member: Value, hr: Value) -> None:
+        phase, weight = phases[lr, hr].index(), weights[lr, member, hr].scalar()
+        products = {first: Variable(code.zeros) for first in range(0, WIDEST, LANES)}
+        for start in code.range(0, channels, WIDEST):
+            for first, total in products.items():
+                channel = start + first
+                mask = code.first_lanes(channels - channel)
+                error = (gradient[lr, hr] + channel).vector(mask)
+                difference = (differences[lr, member] + channel).vector(mask)
+                filtered = error * (filters[tap, phase] + channel).vector(mask)
+                total.add_product(filtered, difference)
+                for target, term in (
+                    (d_candidates[lr, member] + channel, filtered),
+                    (d_filters[tap, phase] + channel, difference * error),
+                ):
+                    target.store(target.vector(mask).add_product(term, weight), mask)
+        d_weights[lr, member, hr].store(
+            reduce(add, (each.value for each in products.values())).sum()
+        )
 
     for tap in code.jobs(taps.shape[0]):
-        for lr in code.range(0, count):
-            for channel in code.range(0, channels, LANES):
-                mask = code.first_lanes(channels - channel)
-                for hr in code.range(0, pixels):
-                    phase, mixed = phases[lr, hr].index(), Variable(code.zeros)
-                    error = (gradient[lr, hr] + channel).vector(mask)
-                    filtered = error * (filters[tap, phase] + channel).vector(mask)
-                    for member in taps[tap].index(), taps[tap, 1].index():
-                        with code.when(member > -1):
-                            weight = weights[lr, member, hr].scalar()
-                            difference = (differences[lr, member] + channel).vector(mask)
-                            mixed.add_product(difference, weight)
-                            add(d_candidates[lr, member] + channel, filtered * weight)
-                            read, total = (
-                                (filtered * difference).by_lane(),
-                                d_weights[lr, member, hr],
-                            )
-                            lanes = map(read, map(code.integer, range(LANES)))
-                            total.store(sum(lanes, total.scalar()))
-                    add(d_filters[tap, phase] + channel, mixed.value * error)
+        for member in taps[tap].index(), taps[tap, 1].index():
+            with code.when(member > -1):
+                for lr in code.range(0, count):
+                    for hr in code.range(0, pixels):
+                        differentiate(tap, lr, member, hr)

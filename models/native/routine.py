@@ -114,11 +114,14 @@ def supported(*tensors: Tensor) -> bool:
     return not torch._C._are_functorch_transforms_active()
 
 
+def in_float32(*tensors: Tensor) -> bool:
+    """Whether the tensors are `supported`, and autocast is off."""
+    return supported(*tensors) and not torch.is_autocast_enabled("cpu")
+
+
 def inferring(*tensors: Tensor) -> bool:
-    """Whether the tensors are `supported`, and neither gradients nor autocast are on."""
-    return (
-        supported(*tensors) and not torch.is_grad_enabled() and not torch.is_autocast_enabled("cpu")
-    )
+    """Whether the tensors are `in_float32`, and gradients are off."""
+    return in_float32(*tensors) and not torch.is_grad_enabled()
 
 
 def channels_last(x: Tensor) -> Tensor:

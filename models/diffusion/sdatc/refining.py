@@ -14,11 +14,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from models.common.attention import attention
 from models.common.zero_init import zero_init
-
-_SEQUENCES = 2**15
-"""Sequences per call of the attention. Every pixel is one, and CUDA's kernels take at most 65,535.
-"""
 
 
 class TemporalAttention(nn.Module):
@@ -36,15 +33,11 @@ class TemporalAttention(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         tokens = self.norm(x.permute(0, 3, 4, 1, 2))
+        projected = self.qkv(tokens).flatten(0, 2).chunk(3, dim=-1)
         query, key, value = (
-            self.qkv(tokens).flatten(0, 2).unflatten(-1, (3, self.heads, -1)).permute(2, 0, 3, 1, 4)
+            each.unflatten(-1, (self.heads, -1)).transpose(1, 2) for each in projected
         )
-        parts = zip(*(each.split(_SEQUENCES) for each in (query, key, value)), strict=True)
-        attended = (
-            torch.cat([F.scaled_dot_product_attention(*part) for part in parts])
-            .transpose(1, 2)
-            .reshape(tokens.shape)
-        )
+        attended = attention(query, key, value).transpose(1, 2).reshape(tokens.shape)
         return self.proj(attended).permute(0, 3, 4, 1, 2)
 
 
@@ -66,7 +59,7 @@ class SpatioTemporalAttention(nn.Module):
         """Keeps the shape (N * T, channels, H, W). `frames` is T."""
         clip = features.unflatten(0, (-1, frames))
         mixed = self.conv3d(clip.transpose(1, 2)).transpose(1, 2)
-        blended = self.alpha * mixed + (1 - self.alpha) * clip
+        blended = clip + self.alpha * (mixed - clip)
         return (blended + self.beta * self.tab(blended)).flatten(0, 1)
 
 

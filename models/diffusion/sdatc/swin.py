@@ -11,6 +11,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from models.common.attention import attention
 from models.common.base import add_base, optional_base_upsampler
 
 
@@ -54,9 +55,7 @@ class WindowAttention(nn.Module):
         bias = self.relative_position_bias_table[self.relative_positions].permute(2, 0, 1)[None]
         if mask is not None:
             bias = bias.masked_fill(mask[:, None], -torch.inf)
-        attended = F.scaled_dot_product_attention(
-            query, key, value, attn_mask=bias.to(query.dtype)[None]
-        )
+        attended = attention(query, key, value, bias.to(query.dtype).expand(1, windows, -1, -1, -1))
         return self.proj(attended.transpose(2, 3).reshape(count, windows, pixels, channels))
 
 

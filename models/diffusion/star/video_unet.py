@@ -17,17 +17,12 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
 
+from models.common.attention import attention
 from models.common.zero_init import zero_init
 from models.diffusion.control import timestep_embedding
 from models.diffusion.star.liem import SpatialGate, TemporalGate, normalise_and_gate
 
 DROPOUT = 0.1
-
-MAX_SEQUENCES = 2**16 - 1
-"""CUDA's attention kernels take no more sequences at once.
-
-Temporal attention has one for every latent pixel.
-"""
 
 
 class Conditioning(NamedTuple):
@@ -117,11 +112,7 @@ class Attention(nn.Module):
             layer(part).unflatten(-1, (self.heads, -1)).transpose(1, 2)
             for layer, part in ((self.to_q, tokens), (self.to_k, others), (self.to_v, others))
         )
-        parts = zip(*(part.split(MAX_SEQUENCES) for part in (query, key, value)), strict=True)
-        first, *rest = (F.scaled_dot_product_attention(*part) for part in parts)
-        return self.to_out(
-            (torch.cat([first, *rest]) if rest else first).transpose(1, 2).flatten(2)
-        )
+        return self.to_out(attention(query, key, value).transpose(1, 2).flatten(2))
 
 
 class GatedGELU(nn.Module):
@@ -212,10 +203,10 @@ class TemporalTransformer(nn.Module):
         height, width = size = (x.shape[-2], x.shape[-1])
         # The normalisation covers all frames of a clip.
         clip = self.norm(x.unflatten(0, (-1, conditioning.frames)).transpose(1, 2))
-        tokens = self.proj_in(clip.permute(0, 3, 4, 1, 2).flatten(0, 2)).transpose(1, 2)
+        tokens = self.proj_in(clip.permute(0, 3, 4, 2, 1).flatten(0, 2).mT).mT
         tokens = self.transformer_blocks[0](tokens, None, size)
         attended = self.proj_out(tokens.transpose(1, 2)).unflatten(0, (-1, height, width))
-        return x + attended.permute(0, 4, 3, 1, 2).flatten(0, 1)
+        return x + attended.permute(0, 4, 1, 2, 3).flatten(0, 1).permute(0, 3, 1, 2)
 
 
 class Downsample(nn.Module):

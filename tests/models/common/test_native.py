@@ -29,6 +29,7 @@ from models.common.threads import limit_threads
 from models.common.warp import flow_warp
 from models.heads import spatial_filter
 from models.native import (
+    attending,
     channelwise,
     compiler,
     convolution,
@@ -369,7 +370,7 @@ def test_the_spatial_filter(channels: int, rows_of_phases: int) -> None:
 
 
 @pytest.mark.parametrize("channels", [3, 16, 37])
-def test_the_gradients_of_the_spatial_filter(channels, monkeypatch):
+def test_the_gradients_of_the_spatial_filter(channels):
     phases, taps = torch.randint(6, (7, 4)), [[0, 4], [1], [2, 3]]
     inputs = (
         torch.randn(7, 5, channels),
@@ -386,9 +387,10 @@ def test_the_gradients_of_the_spatial_filter(channels, monkeypatch):
         return torch.einsum("jlpc,ljp,ljc->lpc", per_pixel, weights, candidates - centre[:, None])
 
     found = with_gradients(filtered, *inputs)
-    assert_close(found, with_gradients(formula, *(each.double() for each in inputs)))
-    monkeypatch.setattr(spatial_filter, "_SMALL_PRODUCT", 0)
-    assert all(map(torch.equal, found, with_gradients(filtered, *inputs)))
+    exact = with_gradients(formula, *(each.double() for each in inputs))
+    assert_close(found, exact)
+    with routine.disabled():
+        assert_close(with_gradients(filtered, *inputs), exact)
 
 
 @pytest.mark.parametrize("channels", [1, 16, 37])
@@ -466,6 +468,9 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
     def random(*shape: int) -> Tensor:
         return place(torch.from_numpy(3 * draw.standard_normal(shape, np.float32)))
 
+    def attend(*tokens: Tensor, head: int) -> Tensor:
+        return attending.FewKeys.apply(*(each.contiguous() for each in tokens), head)
+
     found = with_gradients(
         partial(sampling.sample, size=3), *(random(2, channels, 7, 13) for channels in (16, 36, 18))
     )
@@ -495,6 +500,12 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
         moving.shift(x, {(2, -3): range(0, 19, 2), (-1, 1): range(1, 19, 2)}),
         moving.pixel_shuffle(random(2, 27, 5, 7), 3),
     ]
+    found += with_gradients(native(nn.GroupNorm(3, 21)), random(2, 21, 5, 37))
+    for head in 2, 32:
+        tokens = (random(3, 3 * head, count).mT for count in (7, 5, 5))
+        found += with_gradients(partial(attend, head=head), *tokens)
+    filters = random(7, 4, 19), random(7, 3, 19), random(7, 3, 4), random(2, 1, 19)
+    found += filtering.filter_gradients(*filters, torch.zeros(1, 4).long(), [[0, 2], [1]])
     return hashlib.sha256(b"".join(each.numpy().tobytes() for each in found)).hexdigest()
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 import shlex
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import replace
@@ -10,19 +11,21 @@ from fractions import Fraction
 from pathlib import Path
 
 import av
+import ffmpeg
 import numpy as np
 from av.filter import Graph
 
+from pipelines.clips.video.colour_tags import RARE_MATRICES, UNREADABLE_MATRICES, USUAL_MATRICES
 from pipelines.clips.video.fields import Fields, can_be_judged, detect
-from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format
+from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format, raw_input
 from pipelines.clips.video.probing import HD, VideoInfo, probe
-from pipelines.clips.video.process import damaged
+from pipelines.clips.video.process import SINGLE_THREAD, Converter, arguments_of, damaged
 from pipelines.clips.video.reader import VideoReader, rotated
 from pipelines.clips.video.transparency import Alpha
 from pipelines.support.errors import VSRError, unknown
 
 _CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "vp3"})
-"""Codecs whose chroma samples are centred between pixels; all others are left-sited."""
+"""Codecs whose chroma samples are centred between pixels, if no tag says otherwise."""
 
 GIVEN_MATRICES = {"bt601": "smpte170m", "bt709": "bt709", "bt2020": "bt2020nc"}
 GIVEN_RANGES = {"limited": "tv", "full": "pc"}
@@ -73,8 +76,15 @@ def decode(
 
 def rgb_converter(info: VideoInfo, alpha: bool = False) -> Callable[[av.VideoFrame], np.ndarray]:
     """Return the function with which `decode` converts a video's frames, before it rotates them."""
-    siting = "center" if info.codec in _CENTRED else "left"
-    return _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha), info.range)
+    if info.matrix in RARE_MATRICES.values() and not (info.rgb or info.grey):
+        return _RareMatrixConverter(info, alpha)
+    pixels = raw_format(info.depth > 8, alpha)
+    return _RgbConverter(matrix_of(info), siting_of(info), pixels, info.range)
+
+
+def siting_of(info: VideoInfo) -> str:
+    """The position of a video's chroma samples: its tag, or else what is usual for its codec."""
+    return info.siting or ("center" if info.codec in _CENTRED else "left")
 
 
 def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:
@@ -109,9 +119,14 @@ def _displayed_frames(
 
 
 def matrix_of(info: VideoInfo) -> str:
-    """The colour matrix to decode a file with: its tag, or what players assume by its size."""
+    """The colour matrix to read and remake a file with: its tag, or what players assume by its size.
+
+    A file with a rare matrix is read by that, and remade with the usual one for its primaries.
+    """
     if info.rgb:
         return "bt709"
+    if info.matrix and info.matrix not in USUAL_MATRICES.values():
+        return "bt2020nc" if info.primaries == "bt2020" else "bt709"
     height, width = info.coded
     return info.matrix or ("bt709" if height >= HD or width >= 1280 else "smpte170m")
 
@@ -154,8 +169,8 @@ def colour_notes(info: VideoInfo, matrix: str | None, levels: str | None) -> lis
             f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with "
             "--matrix)"
         )
-    elif matrix and matrix != used:
-        notes.append(f"it is tagged as {used}, which --matrix does not change")
+    elif matrix and matrix != (tagged := SCALE_MATRICES.get(info.matrix, info.matrix)):
+        notes.append(f"it is tagged as {tagged}, which --matrix does not change")
     if info.range is None:
         notes.append("it has no tag of its range, and is read as limited (set it with --range)")
     elif levels and GIVEN_RANGES[levels] != info.range:
@@ -168,13 +183,12 @@ def check_pixels(path: Path, info: VideoInfo, *, deep: bool, alpha: Alpha) -> No
 
     Raises:
         VSRError: it has transparency or more than 8 bits, which the caller did not ask for; the
-            message gives a command that converts it. Or its colours are YCgCo, which ffmpeg's
-            filter `scale` cannot convert.
+            message gives a command that converts it. Or ffmpeg cannot convert its colour matrix.
     """
-    if info.matrix == "ycgco" and not info.rgb:
+    if info.matrix in UNREADABLE_MATRICES.values() and not (info.rgb or info.grey):
         raise VSRError(
-            f"{path} has colours in YCgCo, which are not supported: encode it again with another "
-            "colour matrix."
+            f"{path} has the colour matrix {info.matrix}, which ffmpeg cannot convert: export it "
+            "again with another one."
         )
     if info.alpha and alpha == "refuse":
         raise VSRError(
@@ -243,3 +257,56 @@ class _RgbConverter:
             last = node
         graph.configure()
         return graph
+
+
+class _RareMatrixConverter:
+    """Converts decoded frames with one of the `RARE_MATRICES` to full-range RGB.
+
+    That takes the filter `zscale`, which the ffmpeg program has and PyAV lacks.
+    """
+
+    def __init__(self, info: VideoInfo, alpha: bool) -> None:
+        self._info, self._alpha = info, alpha
+        self._dtype = np.dtype(np.uint16 if info.depth > 8 else np.uint8)
+        self._kind: tuple[object, ...] = ()
+
+    def __call__(self, frame: av.VideoFrame) -> np.ndarray:
+        shape = frame.height, frame.width, 4 if self._alpha else 3
+        kind = shape, frame.format.name
+        if kind != self._kind:
+            size = math.prod(shape) * self._dtype.itemsize
+            what = f"converting from {self._info.matrix}"
+            self._kind, self._convert = kind, Converter(self._arguments(frame), size, what)
+        # This encoder packs the planes without the padding of their lines.
+        packer = av.CodecContext.create("rawvideo", "w")
+        packer.width, packer.height, packer.pix_fmt = frame.width, frame.height, frame.format.name
+        (packet,) = packer.encode(frame)
+        return np.frombuffer(self._convert(bytes(packet)), self._dtype).reshape(shape)
+
+    def _arguments(self, frame: av.VideoFrame) -> list[str]:
+        info = self._info
+        layout = raw_input(frame.height, frame.width, 25, frame.format.name)
+        # The primaries and the transfer function stay, but some matrices are defined by them.
+        primaries = info.primaries if info.matrix != "ictcp" else None
+        transfer = "bt709"
+        if info.matrix == "ictcp":
+            transfer = "arib-std-b67" if info.transfer == "arib-std-b67" else "smpte2084"
+        stream = ffmpeg.input("pipe:", **layout, **SINGLE_THREAD).filter(
+            "setparams",
+            colorspace=info.matrix,
+            color_primaries=primaries or "bt2020",
+            color_trc=transfer,
+            range=info.range or "tv",
+            chroma_location=siting_of(info),
+        )
+        stream = stream.filter("zscale", matrix="gbr", range="full", filter="bicubic")
+        planes = ("gbrap" if self._alpha else "gbrp") + ("16le" if info.depth > 8 else "")
+        output = ffmpeg.output(
+            stream.filter("format", planes),
+            "pipe:",
+            format="rawvideo",
+            pix_fmt=raw_format(info.depth > 8, self._alpha),
+            fps_mode="passthrough",
+            **SINGLE_THREAD,
+        )
+        return arguments_of(output)

@@ -18,6 +18,11 @@ REFERENCE_WHITE = 203
 """The luminance of diffuse white in HDR, in cd/m² (ITU-R BT.2408)."""
 USUAL_PEAK = 1000
 """The peak luminance of HDR video that states none, in cd/m²."""
+_KNEE = 0.75
+"""Light up to this share of diffuse white is kept as it is, and all brighter light is compressed.
+
+Diffuse white then has about 95 % of the signal, and the rest keeps the detail of highlights.
+"""
 
 
 def is_hdr(info: VideoInfo | None) -> bool:
@@ -62,7 +67,8 @@ def _in_bt709(frames: Sequence[np.ndarray], info: VideoInfo) -> list[np.ndarray]
     stream = stream.filter("zscale", transfer="linear", primaries="bt709", npl=REFERENCE_WHITE)
     if is_hdr(info):
         peak = max(USUAL_PEAK, info.hdr.content[0] if info.hdr.content else 0)
-        stream = stream.filter("tonemap", "mobius", desat=0, peak=peak / REFERENCE_WHITE)
+        curve = {"param": _KNEE, "desat": 0, "peak": peak / REFERENCE_WHITE}
+        stream = stream.filter("tonemap", "mobius", **curve)
     stream = stream.filter("zscale", transfer="bt709").filter("format", "gbrp")
     output = ffmpeg.output(
         stream, "pipe:", format="rawvideo", pix_fmt="rgb24", fps_mode="passthrough", **SINGLE_THREAD

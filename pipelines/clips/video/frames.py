@@ -26,7 +26,6 @@ SCALE_MATRICES = {
     "smpte170m": "bt601",
     "bt470bg": "bt601",
     "bt2020nc": "bt2020",
-    "bt2020c": "bt2020",
 }
 """The names that ffmpeg's filter `scale` uses for colour matrices, where they differ."""
 

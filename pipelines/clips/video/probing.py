@@ -19,24 +19,12 @@ import av
 import numpy as np
 from av.sidedata.sidedata import Type as SideData
 
+from pipelines.clips.video import colour_tags
 from pipelines.clips.video.frames import rational
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.raw import Raw
 from pipelines.clips.video.reader import Extras, Sound, VideoReader, packet_times, side_data
 from pipelines.support.errors import VSRError
-
-# ffmpeg's names for the code points of ITU-T H.273 | ISO/IEC 23091-2, tables 2 to 4.
-# Code point 2 is "unspecified".
-PRIMARIES = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "film",
-             9: "bt2020", 10: "smpte428", 11: "smpte431", 12: "smpte432",
-             22: "ebu3213"}  # fmt: skip
-TRANSFERS = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "linear",
-             9: "log100", 10: "log316", 11: "iec61966-2-4", 12: "bt1361e", 13: "iec61966-2-1",
-             14: "bt2020-10", 15: "bt2020-12", 16: "smpte2084", 17: "smpte428",
-             18: "arib-std-b67"}  # fmt: skip
-MATRICES = {0: "gbr", 1: "bt709", 4: "fcc", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m",
-            8: "ycgco", 9: "bt2020nc", 10: "bt2020c"}  # fmt: skip
-RANGES = {1: "tv", 2: "pc"}
 
 HD = 720
 """From this height on, players assume BT.709 for a file without a matrix tag; below, BT.601."""
@@ -96,6 +84,7 @@ class VideoInfo:
         raw: the format of a file without a header; None for others.
         span: for a trimmed video, its start and end in seconds on the file's own clock. All other
             attributes then describe the trimmed part.
+        siting: the tag for the position of the chroma samples, such as "left"; None without one.
     """
 
     width: int
@@ -126,6 +115,7 @@ class VideoInfo:
     extras: Extras = Extras()
     raw: Raw | None = None
     span: tuple[Fraction, Fraction] | None = None
+    siting: str | None = None
 
     @property
     def audio(self) -> tuple[str, ...]:
@@ -227,10 +217,11 @@ def probe(
             start=start,
             sound=file.sound(origin),
             pixel_aspect=1 / aspect if transposed else aspect,
-            matrix=first.matrix,
-            primaries=first.primaries,
-            transfer=first.transfer,
-            range=first.range,
+            matrix=file.colours.matrix,
+            primaries=file.colours.primaries,
+            transfer=file.colours.transfer,
+            range=file.colours.range,
+            siting=first.siting,
             interlaced=first.interlaced,
             codec=file.stream.codec_context.codec.canonical_name,
             pixels=first.pixels,
@@ -249,17 +240,14 @@ def probe(
 
 
 class _FirstFrame:
-    """The pixel format, colour tags, interlacing and HDR metadata of a video's first frame."""
+    """The pixel format, chroma siting, interlacing and HDR metadata of a video's first frame."""
 
     def __init__(self, frame: av.VideoFrame, stream: Any) -> None:
         self.pixels = frame.format.name
         self.depth = max((part.bits for part in frame.format.components), default=8)
         self.depth = 8 if self.pixels == "pal8" else self.depth
         self.alpha = any(part.is_alpha for part in frame.format.components) or self.pixels == "pal8"
-        self.range = RANGES.get(int(frame.color_range))
-        self.matrix = MATRICES.get(int(frame.colorspace))
-        self.primaries = PRIMARIES.get(int(frame.color_primaries))
-        self.transfer = TRANSFERS.get(int(frame.color_trc))
+        self.siting = colour_tags.siting(frame)
         self.interlaced = (
             bool(frame.interlaced_frame) or stream.codec_context.field_order > _PROGRESSIVE
         )

@@ -170,12 +170,13 @@ def arguments_of(output: OutputStream, level: str = "error") -> list[str]:
 
 
 def start(
-    arguments: Sequence[str], **options: Any
+    arguments: Sequence[str], *, ends_at_error: bool = False, **options: Any
 ) -> tuple[subprocess.Popen[bytes], Callable[[], str]]:
     """Start ffmpeg in its own process group, so that it survives Ctrl-C and can finish its frames.
 
     A thread reads its log as it is written: a full pipe would block ffmpeg, and a file may not fit
-    on a full disk.
+    on a full disk. With `ends_at_error`, that thread kills ffmpeg at the first message of one of
+    its components. After an error, ffmpeg would otherwise wait for the end of its input.
 
     Returns:
         The process, and a function that returns the log once the process has ended.
@@ -190,7 +191,14 @@ def start(
         raise _cannot_run(binary, error) from error
     stderr = cast(IO[bytes], process.stderr)
     chunks: list[bytes] = []
-    reader = threading.Thread(target=lambda: chunks.append(stderr.read()), daemon=True)
+
+    def read_log() -> None:
+        for line in stderr:
+            chunks.append(line)
+            if ends_at_error and line.startswith(b"["):
+                process.kill()
+
+    reader = threading.Thread(target=read_log, daemon=True)
     reader.start()
 
     def log() -> str:
@@ -256,7 +264,9 @@ class Converter:
     """
 
     def __init__(self, arguments: Sequence[str], size: int, what: str) -> None:
-        self._process, self._log = start(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self._process, self._log = start(
+            arguments, ends_at_error=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
         self._size, self._what = size, what
         self.close = weakref.finalize(self, _stop, self._process, self._log)
 

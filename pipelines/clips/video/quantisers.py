@@ -92,6 +92,7 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
             if frame.key_frame:
                 keys.append(index)
         container, codec = file.container.format.name, codec_name(file.stream)
+        track = file.stream.index
     with VideoReader(path) as file:
         size = sum(packet.size for packet in islice(file.container.demux(file.stream), frames))
     bit_rate = round(size * 8 * fps / max(len(kinds), 1))
@@ -100,7 +101,7 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
         for kind, level in zip(kinds, quantisers, strict=True)
         if level is not None
     ]
-    coded = _from_headers(path) if codec in ("hevc", "av1") else coded
+    coded = _from_headers(path, track) if codec in ("hevc", "av1") else coded
     return Stream(
         container,
         bit_rate,
@@ -114,14 +115,14 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
     )
 
 
-def _from_headers(path: Path) -> list[tuple[bool, float]]:
-    """Read (is a key frame, quantiser) from the headers of the first `TRACED` frames.
+def _from_headers(path: Path, track: int) -> list[tuple[bool, float]]:
+    """Read (is a key frame, quantiser) from the headers of the first `TRACED` frames of a track.
 
     For HEVC (ITU-T H.265, 7.4.7.1) and AV1 (its specification, 5.9.12); see `Stream.coded`.
     """
     trace = [
         "-map",
-        "0:V:0",
+        f"0:{track}",
         "-c",
         "copy",
         "-bsf:v",

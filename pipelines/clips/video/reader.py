@@ -17,6 +17,7 @@ import numpy as np
 from av.sidedata.sidedata import Type as SideData
 from av.stream import Discard
 
+from pipelines.clips.video import colour_tags, libav_log
 from pipelines.clips.video.process import damaged, url, without_tags
 from pipelines.clips.video.raw import Raw, is_raw, named
 from pipelines.support import limits, settings
@@ -27,6 +28,13 @@ _BROADCAST = {"mpegts", "mpeg"}
 _DAMAGE = re.compile(
     r"ended prematurely|partial file|moov atom not found|Truncating packet", re.IGNORECASE
 )
+_CUT_SHORT = "it ends before its header says"
+_MARKS_DAMAGE = "h264"
+"""The decoder that marks damaged frames. All others are told to stop at an error.
+
+This one would also stop on a sound stream that is entered in an open group of pictures, because the
+stream then releases reference frames that the decoder has not seen.
+"""
 
 # PyAV fails on a frame with a type of side data that it has no name for, such as EXIF. Map those
 # types to one that is never read here.
@@ -72,7 +80,7 @@ class Extras:
 
 
 class VideoReader:
-    """A context manager that opens a video file with a single-threaded decoder.
+    """A context manager that opens a file's main video track with a single-threaded decoder.
 
     For a raw `.yuv` file, `raw` overrides the format in its name. `rough` skips the decoder's
     deblocking filter for the frames that no other frame depends on.
@@ -85,12 +93,13 @@ class VideoReader:
                 "of a video file."
             )
         self.raw = (raw or named(path)) if is_raw(path) else None
-        if not self.raw and not _has_complete_boxes(path):
-            raise damaged(path, "it ends before its header says")
+        self._unfinished_box = None if self.raw else _unfinished_box(path)
         self.path = path
         self._rough = rough
         self.rotation: tuple[bool, bool, bool] | None = None
         """How to rotate decoded frames, see `rotated`; None before the first frame."""
+        self.colours = colour_tags.ColourTags()
+        """The colour tags of the first frame."""
         # (pts, dts) of the packets of displayed frames
         self._stamps: list[tuple[int | None, int | None]] = []
         self._failed_first = self._failed_last = 0
@@ -105,7 +114,7 @@ class VideoReader:
         )
         # libav decodes a frame when it opens a file; keep it from doing so with oversized frames.
         options["max_pixels"] = str(min(2 * settings.MAX_PIXELS.most + 2**16, 2**31 - 1))
-        self._log = self._stack.enter_context(_capture_log())
+        self._log = self._stack.enter_context(libav_log.errors())
         try:
             self.container = self._stack.enter_context(
                 open_file(self.path, format=kind, options=options)
@@ -113,12 +122,16 @@ class VideoReader:
         except (av.FFmpegError, OSError, ValueError) as error:
             self._stack.close()
             limits.check_frame(_refused_size(self._log) or (0, 0), self.path)
-            raise damaged(self.path, _reason(error, self._log)) from error
+            reason = _CUT_SHORT if self._unfinished_box else _reason(error, self._log)
+            raise damaged(self.path, reason) from error
+        if self._is_cut_short():
+            self._stack.close()
+            raise damaged(self.path, _CUT_SHORT)
         videos = [stream for stream in self.container.streams.video if not _is_cover(stream)]
         if not videos:
             self._stack.close()
             raise VSRError(f"{self.path} has no video stream: give a video file.")
-        self.stream = videos[0]
+        self.stream = max(videos, key=_track_rank)
         if self.stream.codec_context is None:
             self._stack.close()
             raise VSRError(
@@ -142,13 +155,28 @@ class VideoReader:
                 ),
             )
         self.decoder.thread_count = 1
-        self.decoder.options = {"err_detect": "explode"}
+        self.decoder.options = (
+            {} if self.decoder.name == _MARKS_DAMAGE else {"err_detect": "explode"}
+        )
         if self._rough:
             self.decoder.options["skip_loop_filter"] = "noref"
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         self._stack.close()
+        if isinstance(error, av.FFmpegError):  # for example, while a frame was converted
+            raise VSRError(
+                f"{self.path} has frames that ffmpeg cannot convert ({_reason(error, self._log)}): "
+                "encode it again."
+            ) from error
+
+    def _is_cut_short(self) -> bool:
+        """Whether an MP4 or QuickTime file lacks its end."""
+        if (
+            self._unfinished_box == b"mdat"
+        ):  # some programs overstate the length of the packets' box
+            return _lacks_packets(self.container, self.path.stat().st_size)
+        return self._unfinished_box is not None
 
     def seek(self, stamp: int) -> bool:
         """Let `frames` begin at a keyframe near a time in the stream's ticks, usually before it.
@@ -178,15 +206,17 @@ class VideoReader:
             yield from packets
 
     def frames(self) -> Iterator[av.VideoFrame]:
-        """Yield the decoded frames in display order.
+        """Yield the decoded frames in display order. Their colour tags are in `colours`.
 
-        Undecodable frames at the start and end of a broadcast recording are skipped.
+        A file that was cut out of a longer one may begin with frames that need earlier ones. These
+        are skipped, and so are all undecodable frames at the start and end of a broadcast recording.
 
         Raises:
             VSRError: any other frame is damaged, or the stream is encrypted.
         """
         shown = 0
         fault = None
+        keyframe = None
         broadcast = self.container.format.name in _BROADCAST
         try:
             for packet in self._packets():
@@ -194,26 +224,39 @@ class VideoReader:
                     raise VSRError(f"{self.path} is encrypted: decrypt it first.")
                 if packet.size and not packet.is_discard:
                     self._stamps.append((packet.pts, packet.dts))
-                try:
-                    decoded = self.decoder.decode(packet)
-                except av.FFmpegError as error:
-                    if not broadcast:
-                        raise damaged(self.path, _reason(error, self._log)) from error
-                    if shown:
-                        fault = error
-                        self._failed_last += 1
-                    else:
-                        self._failed_first += 1
-                    continue
-                if fault and packet.size:
-                    raise damaged(self.path, _reason(fault, self._log))
+                if keyframe is None and packet.is_keyframe:
+                    keyframe = packet
+                decoded, reason = self._decode(packet)
+                if reason is None:
+                    if fault and packet.size:
+                        raise damaged(self.path, fault)
+                elif not shown and (broadcast or _needs_earlier(packet, keyframe)):
+                    self._failed_first += 1
+                elif broadcast:
+                    fault = reason
+                    self._failed_last += 1
+                else:
+                    raise damaged(self.path, reason)
                 for frame in decoded:
                     if self.rotation is None:
                         self.rotation = _rotation(frame)
+                        self.colours = colour_tags.of_frame(frame)
+                    colour_tags.make_scalable(frame)
                     shown += 1
                     yield frame
         except av.FFmpegError as error:
             raise damaged(self.path, _reason(error, self._log)) from error
+
+    def _decode(self, packet: av.Packet) -> tuple[list[av.VideoFrame], str | None]:
+        """Return the sound frames that a packet completes, and what is damaged, if anything is."""
+        try:
+            decoded = self.decoder.decode(packet)
+        except av.FFmpegError as error:
+            return [], _reason(error, self._log)
+        if self.decoder.name == _MARKS_DAMAGE and any(frame.is_corrupt for frame in decoded):
+            sound = [frame for frame in decoded if not frame.is_corrupt]
+            return sound, "a part of a frame cannot be decoded"
+        return decoded, None
 
     def check(self) -> None:
         """Check libav's log for damage that did not stop the decoder.
@@ -240,7 +283,7 @@ class VideoReader:
         return sorted(dts for _, dts in self._stamps if dts is not None)
 
     def lost(self, stamps: list[int | None]) -> tuple[int, int]:
-        """Count the undecodable frames at the (start, end) of a broadcast recording.
+        """Count the frames that `frames` has skipped at the (start, end).
 
         `stamps` are the presentation time stamps of the decoded frames.
         """
@@ -249,7 +292,7 @@ class VideoReader:
             1 for pts, _ in self._stamps if pts is not None and begin is not None and pts < begin
         )
         broadcast = self.container.format.name in _BROADCAST
-        return (max(earlier_packets, self._failed_first) if broadcast else 0), self._failed_last
+        return max(earlier_packets if broadcast else 0, self._failed_first), self._failed_last
 
     def pixel_aspect(self) -> Fraction:
         """A stored pixel's width divided by its height, from the container or else the stream."""
@@ -286,9 +329,11 @@ class VideoReader:
             )
         )
         covers = tuple(index for index, stream in enumerate(streams.video) if _is_cover(stream))
-        others = within | {
-            f"video track {number}" for number in range(2, len(streams.video) - len(covers) + 1)
-        }
+        others = set(within)
+        videos = [stream for stream in streams.video if not _is_cover(stream)]
+        for number, video in enumerate(videos, start=1):
+            if video.index != self.stream.index:
+                others.add(f"video track {number}")
         for number, stream in enumerate(streams.data, start=1):
             discarded = stream.discard == Discard.all  # as the chapters of a QuickTime file are
             if not discarded and "timecode" not in stream.metadata:
@@ -407,30 +452,13 @@ def _utc(written: str) -> str:
     """
     try:
         time = datetime.fromisoformat(written.strip())
-    except ValueError:
+        time = (time if time.tzinfo else time.replace(tzinfo=UTC)).astimezone(UTC)
+    except (ValueError, OverflowError):
         return ""
-    return (
-        (time if time.tzinfo else time.replace(tzinfo=UTC))
-        .astimezone(UTC)
-        .strftime("%Y-%m-%dT%H:%M:%S.000000Z")
-    )
+    return time.strftime("%Y-%m-%dT%H:%M:%S.000000Z")
 
 
-@contextlib.contextmanager
-def _capture_log() -> Iterator[list[tuple[int, str, str]]]:
-    """Collect libav's errors of this thread, and keep them off the terminal."""
-    level, skip = av.logging.get_level(), av.logging.get_skip_repeated()
-    av.logging.set_level(av.logging.ERROR)
-    av.logging.set_skip_repeated(False)  # two files may have the same error
-    try:
-        with av.logging.Capture() as log:
-            yield log
-    finally:
-        av.logging.set_level(level)
-        av.logging.set_skip_repeated(skip)
-
-
-def _reason(error: BaseException, log: list[tuple[int, str, str]]) -> str:
+def _reason(error: BaseException, log: libav_log.Log) -> str:
     """The first line of libav's log that reports damage, or else the error's own text."""
     last = re.search(r"last error log: (.*)", str(error))
     last_line = last[1] if last else None
@@ -438,7 +466,7 @@ def _reason(error: BaseException, log: list[tuple[int, str, str]]) -> str:
     return without_tags(line or getattr(error, "strerror", None) or str(error))
 
 
-def _refused_size(log: list[tuple[int, str, str]]) -> tuple[int, int] | None:
+def _refused_size(log: libav_log.Log) -> tuple[int, int] | None:
     """The (height, width) that libav's log reports as too large; None if it reports none."""
     matches = (re.search(r"Picture size (\d+)x(\d+)", line) for _, _, line in log)
     match = next(filter(None, matches), None)
@@ -464,12 +492,37 @@ _BOXES = {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"moof", b"mfra"
           b"uuid", b"meta", b"pdin", b"pnot", b"ssix", b"prft", b"emsg", b"udta"}  # fmt: skip
 
 
-def _has_complete_boxes(path: Path) -> bool:
-    """False if an MP4 or QuickTime file is truncated: a top-level box extends beyond its end.
+def _track_rank(stream: av.VideoStream) -> tuple[bool, bool, int]:
+    """The higher this is, the better a track stands for its file.
+
+    As in ffmpeg, the largest track wins, and the default one counts as five megapixels larger. But a
+    single image, as in a phone's motion photo, comes after all videos.
+    """
+    decoder = stream.codec_context
+    pixels = decoder.width * decoder.height if decoder else 0
+    is_default = bool(stream.disposition & av.stream.Disposition.default)
+    return decoder is not None, stream.frames != 1, pixels + 5_000_000 * is_default
+
+
+def _needs_earlier(packet: av.Packet, keyframe: av.Packet | None) -> bool:
+    """Whether a packet is stored or displayed before a file's first `keyframe`, if that has come."""
+    if keyframe is None:
+        return True
+    return packet.pts is not None and keyframe.pts is not None and packet.pts < keyframe.pts
+
+
+def _lacks_packets(container: av.container.InputContainer, size: int) -> bool:
+    """Whether a file's index has a packet that ends beyond the file's `size` in bytes."""
+    entries = (entry for stream in container.streams for entry in stream.index_entries)
+    return any(entry.pos + entry.size > size for entry in entries)
+
+
+def _unfinished_box(path: Path) -> bytes | None:
+    """The type of the top-level box that extends beyond the end of an MP4 or QuickTime file, if any.
 
     Without this check, a file that is cut exactly between two frames reads as a shorter, valid one.
     Some phones and cameras append data after the last box (ISO/IEC 14496-12, 4.2); such data is
-    recognised by its unknown type. Files of other formats give True.
+    recognised by its unknown type. Files of other formats give None.
     """
     end = path.stat().st_size
     position = 0
@@ -485,13 +538,15 @@ def _has_complete_boxes(path: Path) -> bool:
                 b"free",
                 b"skip",
             }:
-                return True
+                return None
             size = int.from_bytes(header[:4])
             if position and header[4:8] not in _BOXES:
-                return True
+                return None
             if size == 1:
                 size = int.from_bytes(header[8:16])
             if size < 8:  # 0: the box extends to the end of the file; other values are padding
-                return True
+                return None
             position += size
-    return position <= end
+            if position > end:
+                return header[4:8]
+    return None

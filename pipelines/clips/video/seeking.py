@@ -90,21 +90,17 @@ def open_at(
     Raises:
         VSRError: the file is damaged there, or has no such frame.
     """
-    fault = None
     for seconds in _STEPS_BACK if stamp is not None else ():
         with VideoReader(path, rough=rough) as file:
             assert stamp is not None and file.stream.time_base
             try:
                 has_moved = file.seek(stamp - int(seconds / file.stream.time_base))
                 frames = _from_stamp(file, stamp) if has_moved else None
-            except VSRError as error:
-                fault = error
+            except VSRError:  # only decoding from the start tells whether the file is damaged
                 continue
             if frames is not None:
                 yield file, frames
                 return
-    if fault:
-        raise fault
     with VideoReader(path, rough=rough) as file:
         frames = file.frames() if stamp is None else _from_stamp(file, stamp)
         if frames is None:

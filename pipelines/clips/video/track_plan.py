@@ -140,8 +140,10 @@ def plan(
     notes = ["its transparency is left out"] if info.alpha and not how.alpha else []
     if how.matrix != info.matrix and not (info.rgb or info.grey) and how.matrix != "gbr":
         notes.append(
-            f"its colours have no matrix tag; they are read as {how.matrix}, by their size, and "
-            "the new video is tagged so"
+            f"its colours are converted from the matrix {info.matrix} to {how.matrix}"
+            if info.matrix
+            else f"its colours have no matrix tag; they are read as {how.matrix}, by their size, "
+            "and the new video is tagged so"
         )
     if info.rgb and how.matrix != "gbr":
         notes.append(f"RGB becomes {how.pixels} ({how.matrix}); --codec ffv1 with a .mkv keeps it")

@@ -8,6 +8,7 @@ from itertools import count
 import pytest
 
 from pipelines.clips.video import process
+from pipelines.support.errors import VSRError
 
 
 def start_and_wait():
@@ -41,3 +42,10 @@ def test_a_caller_can_give_the_environment(monkeypatch):
     running, log = process.start(["GIVEN"], env={"GIVEN": "1"})
     log()
     assert running.wait() == 0
+
+
+def test_a_conversion_that_fails_does_not_wait_for_more_frames() -> None:
+    source = ["-f", "rawvideo", "-pix_fmt", "gray", "-s", "8x8", "-threads", "1", "-i", "pipe:"]
+    arguments = ["-v", "error", *source, "-vf", "crop=99:99", "-f", "rawvideo", "pipe:"]
+    with pytest.raises(VSRError, match="cropping failed, ffmpeg says: Invalid too big"):
+        process.Converter(arguments, 64, "cropping")(bytes(64))

@@ -46,7 +46,7 @@ def choose(paths: Sequence[Path], settings: Excerpts) -> list[Chosen]:
     for path in paths:
         location = Video(Folder(path.parent), path.name)
         (outline,) = survey.outline(location)
-        pieces = [next(survey.Surveyor()((location, each))) for each in outline.stretches]
+        pieces = [next(survey.Surveyor()(job)) for job in survey.jobs(location, outline)]
         clip = SourceClip(path.stem, "train", path.name, None, location)
         videos.append((clip, survey.Survey(outline, pieces.__getitem__)))
     return choice.choose(videos, settings)
@@ -88,7 +88,9 @@ def accuracy(videos: Sequence[Path], films: int, seed: int) -> None:
         with tempfile.TemporaryDirectory() as folder:
             film = Path(folder, "film.mp4")
             truth = splice(clips, film, (288, 512), number)
-            (chosen,) = choose([film], Excerpts(frames=FRAMES, per_video=len(truth.shots)))
+            # Splicing enlarges some crops, and these shots count too.
+            settings = Excerpts(frames=FRAMES, per_video=len(truth.shots), min_sharpness=0)
+            (chosen,) = choose([film], settings)
         found = judge(chosen, truth)
         excerpts += found.excerpts
         usable += found.usable

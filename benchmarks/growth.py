@@ -50,7 +50,7 @@ def seconds(paths: Sequence[Path]) -> tuple[float, float]:
     for path in paths:
         location = Video(Folder(path.parent), path.name)
         (outline,) = survey.outline(location)
-        pieces = [next(survey.Surveyor()((location, each))) for each in outline.stretches]
+        pieces = [next(survey.Surveyor()(job)) for job in survey.jobs(location, outline)]
         clip = SourceClip(path.stem, "train", path.name, None, location)
         videos.append((clip, survey.Survey(outline, pieces.__getitem__)))
     decoded = time.process_time()

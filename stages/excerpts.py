@@ -52,11 +52,12 @@ def choose(name: str, corpus: params.Footage, earlier: list[held_out.Choice]) ->
     """
     assert corpus.excerpts
     # Of two videos that show the same frames, the first keeps them. So new videos come last.
-    known = {video.name: place for place, video in enumerate(held_out.videos(ROOT, name))}
+    before = held_out.videos(ROOT, name)
+    known = {video.name: place for place, video in enumerate(before)}
     clips = sorted(readers.list_clips(corpus, ROOT), key=lambda c: known.get(c.name, len(known)))
     with ExitStack() as cleanup:
         surveys = _survey(name, corpus, clips, cleanup)
-        videos = choice.choose(list(zip(clips, surveys, strict=True)), corpus.excerpts)
+        videos = choice.choose(list(zip(clips, surveys, strict=True)), corpus.excerpts, before)
     for video in videos:
         if not video.excerpts:
             log.warning("%s gives no excerpt: %s.", video.file, video.why_none())
@@ -122,10 +123,10 @@ def _survey(
     for video, outline in outline_of.items():
         per_pixel = _PIXEL_SECONDS if isinstance(locations[video], Video) else _IMAGE_PIXEL_SECONDS
         per_frame = _FRAME_SECONDS + per_pixel * outline.size[0] * outline.size[1]
-        for number, stretch in enumerate(outline.stretches):
+        for number, job in enumerate(survey.jobs(locations[video], outline)):
             if not pieces.has(piece := f"{video} {number}"):
-                jobs[piece], lengths[piece] = (locations[video], stretch), stretch.frames
-                seconds += stretch.frames * per_frame
+                jobs[piece], lengths[piece] = job, outline.stretches[number].frames
+                seconds += lengths[piece] * per_frame
     _run(jobs, survey.Surveyor, pieces, f"split {name}", seconds, lengths)
 
     def load(video: str, number: int) -> Piece:
@@ -202,6 +203,6 @@ def report_conversions(name: str, store: Store) -> None:
     for clip in store.clips.values():
         for conversion in clip.attributes.parameters["conversions"]:
             if not conversion.startswith(("downscaled", "cropped")):
-                videos[conversion.partition(",")[0]][clip.attributes.source] = None
+                videos[conversion][clip.attributes.source] = None
     for conversion, files in videos.items():
         log.info("ingest %s: %s: %s.", name, conversion, briefly(list(files)))

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, Field, PositiveFloat, PositiveInt, model_validator
 
@@ -158,11 +158,17 @@ class OwnClips(WithSide):
     the corpus takes `excerpts`, which are always deinterlaced."""
 
 
+def _threshold(default: float) -> Any:
+    """A field of at least 0. It is not serialised while it has its default, like `optional`."""
+    return Field(default=default, ge=0, exclude_if=lambda value: value == default)
+
+
 class Excerpts(Strict):
     """Short clips to take from each video of a corpus, instead of the whole video.
 
-    An excerpt lies inside one shot. Fades, dissolves, and flat, frozen and repeated material are
-    left out, and black bars are cropped.
+    An excerpt lies inside one shot, and its frames are all different and evenly spaced. Fades,
+    dissolves, and flat, frozen and repeated material are left out, and black bars are cropped.
+    Soft, noisy and blocky footage is downscaled until it is sound, or left out.
     """
 
     frames: Annotated[int, Field(ge=2)]
@@ -170,9 +176,28 @@ class Excerpts(Strict):
     per_video: PositiveInt
     """The most excerpts that one video gives. They are spread over its shots."""
     height: Annotated[int, Field(ge=32)] | None = optional()
-    """Taller frames are downscaled to this height, which also removes compression artefacts."""
+    """Larger frames are downscaled to this height, or to this width if they are upright."""
     width: Annotated[int, Field(ge=32)] | None = optional()
-    """Frames that are wider after downscaling are cropped to this width, around their centre."""
+    """The longer side is then cropped to this length, around its centre."""
+    min_side: Annotated[int, Field(ge=32)] | None = optional()
+    """The least shorter side of an excerpt. By default, footage is downscaled for its quality to no
+    less than half of `height`, or 128 without it, and a video under 96 pixels is left out unless
+    `height` or all videos are small too."""
+    min_sharpness: float = _threshold(0.39)
+    """The least amplitude of fine detail over that of the edges. Sharp footage has 0.5 or more,
+    and under 0.35 once it is upscaled by 2. With 0, nothing is soft."""
+    max_noise: float = _threshold(4)
+    """The highest standard deviation of noise, in 8-bit levels."""
+    max_blockiness: float = _threshold(0.3)
+    """By what share the steps between a codec's blocks may exceed the other steps."""
+    min_contrast: float = _threshold(3)
+    """The least standard deviation of a frame's luma, in 8-bit levels. With 0, flat frames and
+    titles are kept."""
+    min_motion: float = _threshold(4)
+    """A picture is frozen if no part of it changes by so many 8-bit levels in 14 frames. The limits
+    for copies of a frame move with it. With 0, frozen frames and copies are kept."""
+    max_jitter: float = _threshold(0.3)
+    """By what share the time between two frames may differ from its mean in the excerpt."""
 
 
 class Footage(OwnClips):

@@ -6,12 +6,15 @@ The stage `split` chooses the excerpts, and records them in `splits/<corpus>.jso
 | file | what it does |
 |---|---|
 | `measures.py` | reduces each frame to a few numbers |
+| `quality.py`, `bars.py` | measure the sharpness, noise and blocks of a frame, and its black bars |
 | `survey.py` | measures all frames of a video, in pieces that workers can share |
 | `transitions.py` | finds fades and dissolves |
+| `timing.py` | finds copies of frames, and frames that are unevenly spaced |
+| `framing.py` | finds the largest size at which a shot is sound |
 | `shots.py` | finds cuts, and says of each frame why it is unusable, if it is |
 | `choice.py` | spreads a video's excerpts over its shots, and leaves out repeated material |
 | `record.py` | describes what was chosen and dropped |
 | `splits.py` | puts videos into splits |
-| `bars.py`, `reading.py` | decode an excerpt, and convert it to square pixels in 8 bits |
+| `reading.py` | decodes an excerpt, and converts it to square pixels in 8 bits |
 | `store_record.py` | keeps a sample of what was dropped, for the report's contact sheet |
 """

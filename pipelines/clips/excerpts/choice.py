@@ -1,30 +1,40 @@
 """Spreads each video's excerpts over its shots, and leaves out material that was shown before.
 
 A video's excerpts depend only on itself and on the videos before it. So a video that is appended
-changes no other's excerpts. A higher `per_video` keeps the excerpts of a lower one.
+changes no other's excerpts, unless it dwarfs them. A higher `per_video` keeps the excerpts of a lower one.
 """
 
 from __future__ import annotations
 
+import logging
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 from typing import cast
 
 import numpy as np
 
 from pipelines.clips.corpora.source_clips import SourceClip
-from pipelines.clips.excerpts import shots
+from pipelines.clips.excerpts import framing, shots
 from pipelines.clips.excerpts.neighbours import Neighbours
-from pipelines.clips.excerpts.record import Chosen, Dropped, Position, Reason, span
-from pipelines.clips.excerpts.shots import Label
+from pipelines.clips.excerpts.record import (
+    REASONS,
+    Chosen,
+    Dropped,
+    Excerpt,
+    Position,
+    Reason,
+    Treatment,
+)
+from pipelines.clips.excerpts.shots import Label, Look, Shots
 from pipelines.clips.excerpts.survey import Survey
 from pipelines.clips.repeats import DESCRIPTOR, MIN_SIMILARITY
 from pipelines.params import Excerpts
+from pipelines.support.excerpt_names import clip_name
 
-SMALLEST = 32
-"""The least height and width of a video, in pixels."""
+log = logging.getLogger(__name__)
 
 _SAFETY = 8
 """The frames that an excerpt keeps away from dropped material, if its shot has them to spare."""
@@ -34,45 +44,72 @@ _CLOSER = 0.5
 
 @dataclass(frozen=True)
 class _Candidate:
-    """A possible excerpt: the `frames` of the video numbered `video`, and where their shot starts."""
+    """A possible excerpt: some `images` of the video numbered `video`.
+
+    `frames` has the first frame of each, and `shot_start` is that of their shot.
+    """
 
     video: int
-    frames: range
+    images: range
+    frames: list[int]
     shot_start: int
+    look: Look
+    verdict: framing.Verdict
 
 
-def choose(videos: Sequence[tuple[SourceClip, Survey]], settings: Excerpts) -> list[Chosen]:
-    """Choose the excerpts of each video. Of two that show the same frames, the first keeps them."""
+def choose(
+    videos: Sequence[tuple[SourceClip, Survey]], settings: Excerpts, earlier: Sequence[Chosen] = ()
+) -> list[Chosen]:
+    """Choose the excerpts of each video. Of two that show the same frames, the first keeps them.
+
+    `earlier` is the last choice, whose `inherited` excerpts stay. Those that cannot are logged.
+    """
     surveys = [survey for _, survey in videos]
+    limits = framing.limits(settings, max((min(each.outline.size) for each in surveys), default=0))
+    by_name = {video.name: video.inherited or [] for video in earlier}
+    inherited = [by_name.get(clip.name, []) for clip, _ in videos]
     labels, queues = [], []
     for number, survey in enumerate(surveys):
-        length = span(settings.frames, bool(survey.interlacing and survey.interlacing.telecine))
-        found = shots.find(survey, length)
+        found = shots.find(survey, settings, limits)
         survey.release()
         labels.append(found)
-        is_large = min(survey.outline.size) >= SMALLEST
-        queues.append(_candidates(number, found, length) if is_large else iter(()))
-    kept: list[list[int]] = [[] for _ in videos]
+        queues.append(_candidates(number, found, inherited[number]))
+    kept: list[list[_Candidate]] = [[] for _ in videos]
     # Each round reads all descriptors once. Only a video that lost candidates needs another.
     batch = settings.per_video
     while candidates := _next_candidates(queues, kept, settings.per_video, batch):
         for candidate, is_repeated in zip(candidates, _repeated(candidates, surveys), strict=True):
-            frames = candidate.frames
+            images = candidate.images
             if len(kept[candidate.video]) == settings.per_video:
                 continue
             if is_repeated:
-                labels[candidate.video].labels[frames.start : frames.stop] = Label.REPEATED
+                labels[candidate.video].labels[images.start : images.stop] = Label.REPEATED
             else:
-                kept[candidate.video].append(frames.start)
+                kept[candidate.video].append(candidate)
         batch *= 4
-    return [
-        _record(clip, survey, found, sorted(starts))
-        for (clip, survey), found, starts in zip(videos, labels, kept, strict=True)
-    ]
+    chosen = []
+    for (clip, survey), found, own, starts in zip(videos, labels, kept, inherited, strict=True):
+        sound = [start for start in starts if _is_still_sound(clip.name, found, start)]
+        excerpts = [_excerpt(survey, each) for each in sorted(own, key=lambda c: c.frames)]
+        chosen.append(
+            Chosen(
+                name=clip.name,
+                file=clip.source,
+                frames=survey.frames,
+                excerpts=excerpts,
+                inherited=sound or None,
+                dropped=_dropped(survey, found),
+                fault=survey.fault,
+            )
+        )
+    return chosen
 
 
 def _next_candidates(
-    queues: Sequence[Iterator[_Candidate]], kept: Sequence[list[int]], wanted: int, batch: int
+    queues: Sequence[Iterator[_Candidate]],
+    kept: Sequence[list[_Candidate]],
+    wanted: int,
+    batch: int,
 ) -> list[_Candidate]:
     """Take up to `batch` candidates of each video that has fewer than `wanted` excerpts."""
     candidates: list[_Candidate] = []
@@ -82,24 +119,73 @@ def _next_candidates(
     return candidates
 
 
-def _candidates(video: int, found: shots.Shots, length: int) -> Iterator[_Candidate]:
-    """Yield a video's possible excerpts, which share no frame, in the order of preference.
+def _candidates(video: int, found: Shots, inherited: Sequence[int]) -> Iterator[_Candidate]:
+    """Yield a video's possible excerpts, which share no frame, in the order of preference."""
+    is_taken = np.zeros(len(found.labels), bool)
+    former = (_image_at(found, inherited[number]) for number in _spread(len(inherited)))
+    # The places are listed first, because `choose` labels repeated images between two candidates.
+    for start in chain(former, list(_places(found))):
+        look = _look_at(found, start)
+        if look is None or _objection(found, start) or is_taken[start:][: look.length].any():
+            continue
+        verdict = look.verdict(start)
+        assert verdict
+        is_taken[start : start + look.length] = True
+        images = range(start, start + look.length)
+        frames = found.firsts[images].tolist()
+        yield _Candidate(video, images, frames, found.start_of_shot(start), look, verdict)
+
+
+def _image_at(found: Shots, frame: int) -> int:
+    return int(found.firsts.searchsorted(frame, "right")) - 1
+
+
+def _look_at(found: Shots, image: int) -> Look | None:
+    """The look of the shot that has an image; None if that shot cannot give an excerpt there."""
+    place = bisect_right(found.looks, image, key=lambda look: look.images.start) - 1
+    return found.looks[place] if place >= 0 and image in found.looks[place].images else None
+
+
+def _objection(found: Shots, start: int) -> Reason | None:
+    """Why no excerpt may begin at an image; None if one may."""
+    look = _look_at(found, start)
+    images = slice(start, start + (look.length if look else 1))
+    if label := found.labels[images].max(initial=Label.USABLE):
+        return _reason(Label(label))
+    if look is None or images.stop > look.images.stop:
+        return "short"
+    if np.ptp(found.shot[images]):
+        return "uneven"
+    return None if look.verdict(start) else "soft"
+
+
+def _is_still_sound(video: str, found: Shots, frame: int) -> bool:
+    """Whether an inherited excerpt may stay. If not, the log says why."""
+    image = _image_at(found, frame)
+    reason = _objection(found, image) or (None if found.firsts[image] == frame else "copy")
+    if reason:
+        log.warning("The excerpt %s is given up: %s.", clip_name(video, frame), REASONS[reason])
+    return reason is None
+
+
+def _places(found: Shots) -> Iterator[int]:
+    """Yield the first images of a video's excerpts.
 
     Every shot comes once before any comes twice, and any first few are spread over the video.
     """
-    runs = list(found.runs(Label.USABLE))
-    waiting: deque[tuple[int, Iterator[int]]] = deque()
-    for run in (runs[number] for number in _spread(len(runs))):
-        waiting.append((found.start_of_shot(run.start), _starts(run, found.labels, length)))
+    runs = [(run, look) for look in found.looks for run in found.runs(Label.USABLE, look.images)]
+    waiting: deque[Iterator[int]] = deque()
+    for run, look in (runs[number] for number in _spread(len(runs))):
+        waiting.append(_starts(run, found.labels, look.length))
     while waiting:
-        shot_start, starts = waiting.popleft()
+        starts = waiting.popleft()
         if (start := next(starts, None)) is not None:
-            yield _Candidate(video, range(start, start + length), shot_start)
-            waiting.append((shot_start, starts))
+            yield start
+            waiting.append(starts)
 
 
 def _starts(run: range, labels: np.ndarray, length: int) -> Iterator[int]:
-    """The first frames of the excerpts that fit into a run, beginning in its middle."""
+    """The first images of the excerpts that fit into a run, beginning in its middle."""
     follows_dropped = run.start > 0 and labels[run.start - 1] != Label.USABLE
     precedes_dropped = run.stop < len(labels) and labels[run.stop] != Label.USABLE
     spare = (len(run) - length) // max(1, int(follows_dropped) + int(precedes_dropped))
@@ -164,29 +250,40 @@ def _ends(candidates: Sequence[_Candidate], survey: Survey) -> np.ndarray:
     return ends
 
 
-def _record(clip: SourceClip, survey: Survey, found: shots.Shots, starts: list[int]) -> Chosen:
-    def position(frame: int) -> Position:
-        has_stamp = survey.outline.has_stamps and not survey.damaged[frame]
-        return Position(frame=frame, stamp=survey.scalars["stamp"][frame] if has_stamp else None)
+def _position(survey: Survey, frame: int) -> Position:
+    has_stamp = survey.outline.has_stamps and not survey.damaged[frame]
+    return Position(frame=frame, stamp=survey.scalars["stamp"][frame] if has_stamp else None)
 
-    dropped = {}
-    for label in Label:
-        runs = list(found.runs(label))
-        if runs and label != Label.USABLE:
-            longest = max(runs, key=len)
-            example = position(longest[len(longest) // 2])
-            reason = cast(Reason, label.name.lower())
-            dropped[reason] = Dropped(frames=sum(map(len, runs)), example=example)
-    fault = survey.fault
-    if fault is None and min(survey.outline.size) < SMALLEST:
-        fault, dropped = f"its frames have fewer than {SMALLEST} pixels on a side", {}
-    return Chosen(
-        name=clip.name,
-        file=clip.source,
-        frames=survey.frames,
-        excerpts=[position(start) for start in starts],
-        dropped=dropped,
-        field_order=survey.interlacing.order if survey.interlacing else None,
-        telecine=bool(survey.interlacing and survey.interlacing.telecine),
-        fault=fault,
+
+def _excerpt(survey: Survey, candidate: _Candidate) -> Excerpt:
+    look, verdict, first = candidate.look, candidate.verdict, candidate.frames[0]
+    picks = [frame - first for frame in candidate.frames]
+    treatment = Treatment(
+        picks=picks if picks[-1] >= len(picks) else None,
+        picture=look.picture,
+        side=verdict.side,
+        too_large_for=verdict.too_large_for,
+        measures=verdict.measures,
     )
+    start = _position(survey, first).model_dump()
+    return Excerpt(**start, interlacing=look.interlacing, treatment=treatment)
+
+
+def _reason(label: Label) -> Reason:
+    return cast(Reason, label.name.lower())
+
+
+def _dropped(survey: Survey, found: Shots) -> dict[Reason, Dropped]:
+    """Count the dropped frames. A copy has the label of its image, unless that is usable."""
+    dropped: dict[Reason, Dropped] = {}
+    holds = np.diff(found.firsts)
+    for label in map(Label, np.unique(found.labels[found.labels != Label.USABLE])):
+        longest = max(found.runs(label), key=len)
+        example = _position(survey, int(found.firsts[longest[len(longest) // 2]]))
+        frames = holds[found.labels == label].sum()
+        dropped[_reason(label)] = Dropped(frames=frames, example=example)
+    held = np.flatnonzero((found.labels == Label.USABLE) & (holds > 1))
+    if len(held):
+        example = _position(survey, int(found.firsts[held[len(held) // 2]]) + 1)
+        dropped["copy"] = Dropped(frames=(holds[held] - 1).sum(), example=example)
+    return dropped

@@ -15,8 +15,8 @@ from PIL import Image
 from pydantic import BaseModel
 
 from pipelines.clips.corpora.source_clips import FRAMES_FPS, Frames, SourceClip, Video
-from pipelines.clips.excerpts import bars
-from pipelines.clips.excerpts.record import Chosen, Position, span
+from pipelines.clips.excerpts import bars, framing
+from pipelines.clips.excerpts.record import Excerpt, Position, Treatment, span
 from pipelines.clips.excerpts.survey import LocalFile
 from pipelines.clips.store import ClipAttributes, Frame
 from pipelines.clips.video.decoding import rgb_converter
@@ -28,6 +28,7 @@ from pipelines.clips.video.process import damaged
 from pipelines.clips.video.reader import rotated
 from pipelines.clips.video.seeking import open_at
 from pipelines.params import Excerpts, Split
+from pipelines.params.base import optional
 from pipelines.support.excerpt_names import clip_name
 
 _BATCH = 8
@@ -43,23 +44,32 @@ class Request(BaseModel):
     height: int | None
     width: int | None
     interlacing: Fields | None
+    treatment: Treatment | None = optional()
+
+    @property
+    def picks(self) -> Sequence[int]:
+        """Its frames, counted from the first, once they are progressive."""
+        return (self.treatment and self.treatment.picks) or range(self.frames)
 
 
 def source_clip(
-    whole: SourceClip, chosen: Chosen, start: Position, settings: Excerpts, split: Split
+    whole: SourceClip, excerpt: Excerpt, settings: Excerpts, split: Split
 ) -> SourceClip:
-    """The excerpt of the video `whole` that begins at `start`, as a clip for `ExcerptReader`."""
+    """An excerpt of the video `whole`, as a clip for `ExcerptReader`."""
+    start = Position(frame=excerpt.frame, stamp=excerpt.stamp)
     request = Request(
         video=whole.name,
         start=start,
         frames=settings.frames,
         height=settings.height,
         width=settings.width,
-        interlacing=Fields(chosen.field_order, chosen.telecine) if chosen.field_order else None,
+        interlacing=excerpt.interlacing,
+        treatment=excerpt.treatment,
     )
     location = whole.location
     if isinstance(location, Frames):
-        location = replace(location, names=location.names[start.frame :][: settings.frames])
+        names = location.names[start.frame :][: request.picks[-1] + 1]
+        location = replace(location, names=tuple(names[n] for n in request.picks if n < len(names)))
     elif isinstance(location, Video):
         location = replace(location, kept=range(start.frame, start.frame + settings.frames))
     name = clip_name(whole.name, start.frame)
@@ -71,7 +81,7 @@ def source_clip(
 
 @dataclass
 class _Decoded:
-    """An excerpt's upright RGB `frames`, (H, W, 3) uint8 or uint16, and what is known about them.
+    """An excerpt's upright RGB `frames` without their bars, (H, W, 3) uint8 or uint16.
 
     `seconds` is the time of the first in its video. `conversions` lists what was done to them.
     `timestamps` are their times from the first in seconds, if these are not evenly spaced. All but
@@ -90,8 +100,8 @@ class ExcerptReader:
     """A worker that reads one `source_clip` per call, like `clips.ingest.Ingest`.
 
     The clip's `parameters` in the manifest are its `video`, the number of its first `frame` there,
-    that frame's time in `seconds`, its `conversions` in words, and `timestamps` if its frame rate
-    varies. It raises VSRError if the file is missing or damaged.
+    that frame's time in `seconds`, its `conversions` in words, its `quality.MEASURES`, and
+    `timestamps` if its frames are not spaced exactly evenly. It raises VSRError if the file is missing or damaged.
     """
 
     def __init__(self) -> None:
@@ -101,46 +111,74 @@ class ExcerptReader:
         request = Request.model_validate(clip.parameters)
         with self._decode(clip, request) as decoded:
             first = next(decoded.frames)
-            framing = _Framing(first, decoded.info, request)
-            resized = map(framing, chain([first], decoded.frames))
+            resize = _Resizer(first, decoded.info, request)
+            resized = map(resize, chain([first], decoded.frames))
             while batch := list(islice(resized, _BATCH)):
                 yield [{"rgb": frame} for frame in _for_display(batch, decoded.info)]
         parameters: dict[str, object] = {
             "video": request.video,
             "frame": request.start.frame,
             "seconds": round(decoded.seconds, 3),
-            "conversions": [*decoded.conversions, *framing.conversions],
+            "conversions": [*decoded.conversions, *resize.conversions],
+            **(request.treatment.measures if request.treatment else {}),
         }
         if decoded.timestamps:
             parameters["timestamps"] = decoded.timestamps
-        yield ClipAttributes(clip.split, decoded.fps, *framing.size, clip.source, parameters)
+        yield ClipAttributes(clip.split, decoded.fps, *resize.size, clip.source, parameters)
 
     def still(self, clip: SourceClip, height: int) -> tuple[np.ndarray, float]:
         """A clip's first frame with its bars, (height, W, 3) uint8, and its time in seconds."""
-        request = Request.model_validate(clip.parameters | {"frames": 1, "interlacing": None})
-        with self._decode(clip, request) as decoded:
+        request = Request.model_validate(clip.parameters | {"frames": 1})
+        with self._decode(clip, request, keep_bars=True) as decoded:
             frame, *_ = decoded.frames
         rows, columns = shown_size(frame.shape[:2], decoded.info)
         small = _resize(frame, (height, max(1, round(columns * height / rows))))
         return _for_display([small], decoded.info)[0], decoded.seconds
 
     @contextmanager
-    def _decode(self, clip: SourceClip, request: Request) -> Iterator[_Decoded]:
+    def _decode(
+        self, clip: SourceClip, request: Request, keep_bars: bool = False
+    ) -> Iterator[_Decoded]:
+        crop = _Crop(request.treatment, keep_bars)
         if isinstance(clip.location, Video):
-            with _decode_video(self._local(replace(clip.location, kept=None)), request) as decoded:
+            path = self._local(replace(clip.location, kept=None))
+            with _decode_video(path, request, crop) as decoded:
                 yield decoded
         else:
             assert isinstance(clip.location, Frames)
-            frames = (frame["rgb"] for frame in islice(clip.location.read(), request.frames))
+            frames = (crop(frame["rgb"]) for frame in islice(clip.location.read(), request.frames))
             fps = clip.fps or FRAMES_FPS
-            yield _Decoded(frames, None, fps, request.start.frame / fps)
+            decoded = _Decoded(frames, None, fps, request.start.frame / fps)
+            yield decoded
+        if crop.has_cropped:
+            decoded.conversions.append("black bars cropped")
+        if request.picks[-1] >= request.frames:
+            decoded.fps *= (request.frames - 1) / request.picks[-1]
+            decoded.conversions.append("copies of frames left out")
+
+
+class _Crop:
+    """Crops the bars off an excerpt's frames. Without a treatment, its first frame shows them."""
+
+    def __init__(self, treatment: Treatment | None, keep_bars: bool) -> None:
+        self._is_known = keep_bars or treatment is not None
+        self._picture = treatment.picture if treatment else None
+        self.has_cropped = False
+
+    def __call__(self, frame: np.ndarray) -> np.ndarray:
+        if not self._is_known:
+            lines = bars.of_shot(bars.margins(to_uint8(frame[..., 1]))[None])
+            self._picture, self._is_known = bars.inside(lines, frame.shape[:2]), True
+        picture = self._picture.of(frame) if self._picture else frame
+        self.has_cropped = picture.shape != frame.shape
+        return picture
 
 
 @contextmanager
-def _decode_video(path: Path, request: Request) -> Iterator[_Decoded]:
+def _decode_video(path: Path, request: Request, crop: _Crop) -> Iterator[_Decoded]:
     info = probe(path, first_only=True)
     interlacing, start = request.interlacing, request.start
-    length = span(request.frames, bool(interlacing and interlacing.telecine))
+    length = span(request.picks[-1] + 1, bool(interlacing and interlacing.telecine))
     skipped = start.frame if start.stamp is None else 0
     decoded = _Decoded(info=info, conversions=_colour_conversions(info))
     with open_at(path, start.stamp) as (file, frames):
@@ -151,7 +189,7 @@ def _decode_video(path: Path, request: Request) -> Iterator[_Decoded]:
             for frame in islice(frames, skipped, skipped + length):
                 stamps.append(frame.pts)
                 if len(stamps) == length:  # a reader need not ask for more than the last frame
-                    _note_times(decoded, start, np.array(stamps), base)
+                    _note_times(decoded, request, np.array(stamps), base)
                 yield frame
             if len(stamps) < length:
                 raise damaged(path, "it has fewer frames than when its excerpts were chosen")
@@ -159,8 +197,9 @@ def _decode_video(path: Path, request: Request) -> Iterator[_Decoded]:
         def upright() -> Iterator[np.ndarray]:
             to_rgb = rgb_converter(info)
             progressive = list(interlacing.undone(timed())) if interlacing else timed()
-            for frame in islice(progressive, request.frames):
-                yield rotated(to_rgb(frame), file.rotation)
+            for number, frame in enumerate(islice(progressive, request.picks[-1] + 1)):
+                if number in request.picks:
+                    yield rotated(crop(to_rgb(frame)), file.rotation)
 
         decoded.frames = upright()
         yield decoded
@@ -172,20 +211,21 @@ def _decode_video(path: Path, request: Request) -> Iterator[_Decoded]:
     if file.rotation and any(file.rotation):
         decoded.conversions.append("turned upright")
     if decoded.timestamps:
-        decoded.conversions.append("variable frame rate kept, with each frame's time")
+        decoded.conversions.append("variable frame rate kept with each frame's time")
 
 
-def _note_times(decoded: _Decoded, start: Position, stamps: np.ndarray, base: Fraction) -> None:
+def _note_times(decoded: _Decoded, request: Request, stamps: np.ndarray, base: Fraction) -> None:
     """Set an excerpt's time and frame rate, given its frames' stamps in ticks of `base` seconds."""
     assert decoded.info
-    tagged_fps = decoded.info.fps
+    start, tagged_fps = request.start, decoded.info.fps
     if start.stamp is None:  # the file's stamps mean nothing
         decoded.fps, decoded.seconds = float(tagged_fps), float(start.frame / tagged_fps)
         return
     fps, is_variable = frame_rate(stamps, base, tagged_fps)
     decoded.fps, decoded.seconds = float(fps), float(start.stamp * base - decoded.info.origin)
     if is_variable:
-        decoded.timestamps = [round(float(int(each) * base), 6) for each in stamps - stamps[0]]
+        times = stamps[request.picks] - stamps[0]
+        decoded.timestamps = [round(float(int(each) * base), 6) for each in times]
 
 
 def _colour_conversions(info: VideoInfo) -> list[str]:
@@ -207,10 +247,8 @@ def _for_display(frames: Sequence[np.ndarray], info: VideoInfo | None) -> list[n
     return list(shown(frames, info and replace(info, pixel_aspect=Fraction(1))))
 
 
-class _Framing:
-    """Crops the bars off an excerpt's frames, downscales them and crops them to their width.
-
-    It never upscales, so pixels are made square by shrinking one side.
+class _Resizer:
+    """Downscales an excerpt's frames to square pixels, and crops their longer side.
 
     Attributes:
         size: the (height, width) of the result.
@@ -218,27 +256,26 @@ class _Framing:
     """
 
     def __init__(self, first: np.ndarray, info: VideoInfo | None, request: Request) -> None:
-        self._rows, self._columns = rows, columns = bars.picture(to_uint8(first))
         self.conversions = []
-        if (len(rows), len(columns)) != first.shape[:2]:
-            self.conversions.append(f"black bars cropped, leaving {len(columns)}x{len(rows)}")
         aspect = info.pixel_aspect if info else Fraction(1)
         if aspect != 1:
             self.conversions.append(f"pixels of the aspect {aspect} made square")
-        height = min(len(rows), request.height or len(rows), round(len(rows) / aspect))
-        width = min(len(columns), round(len(columns) * aspect * height / len(rows)))
-        self._scaled = height, width
-        if self._scaled != (len(rows), len(columns)):
-            self.conversions.append(f"downscaled to {width}x{height}")
-        self.size = height, min(width, request.width or width)
+        treatment, size = request.treatment, (first.shape[0], first.shape[1])
+        self._scaled = framing.scaled(size, aspect, treatment.side if treatment else request.height)
+        if self._scaled != size:
+            self.conversions.append(f"downscaled to {self._scaled[1]}x{self._scaled[0]}")
+        if treatment and treatment.too_large_for:
+            self.conversions.append(f"made smaller for its {treatment.too_large_for}")
+        self.size = framing.cropped(self._scaled, request.width)
         if self.size != self._scaled:
-            self.conversions.append(f"cropped to a width of {self.size[1]}")
+            side = "width" if self.size[0] == self._scaled[0] else "height"
+            self.conversions.append(f"cropped to a {side} of {request.width}")
 
     def __call__(self, frame: np.ndarray) -> np.ndarray:
-        rows, columns = self._rows, self._columns
-        scaled = _resize(frame[rows.start : rows.stop, columns.start : columns.stop], self._scaled)
-        left = (self._scaled[1] - self.size[1]) // 2
-        return scaled[:, left : left + self.size[1]]
+        top, left = (
+            (whole - part) // 2 for whole, part in zip(self._scaled, self.size, strict=True)
+        )
+        return bars.Picture(top, left, *self.size).of(_resize(frame, self._scaled))
 
 
 def _resize(frame: np.ndarray, size: tuple[int, int]) -> np.ndarray:

@@ -5,21 +5,32 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Sequence
-from typing import Literal
+from typing import Any, Literal
 
-from pydantic import BaseModel
+from pydantic import BaseModel, model_validator
 
-from pipelines.clips.video.fields import CYCLE
+from pipelines.clips.excerpts.bars import Picture
+from pipelines.clips.video.fields import CYCLE, Fields
+from pipelines.params.base import optional
 from pipelines.support.console.notes import counted
 
-Reason = Literal["transition", "doubtful", "flat", "frozen", "repeated", "short", "damaged"]
+Reason = Literal[
+    "transition", "doubtful", "flat", "frozen", "copy", "uneven", "repeated", "soft", "noisy",
+    "blocky", "small", "short", "damaged",
+]  # fmt: skip
 
 REASONS: dict[Reason, str] = {
     "transition": "fade or dissolve",
     "doubtful": "may be a dissolve",
     "flat": "flat, or a title",
     "frozen": "frozen",
+    "copy": "copy of the frame before",
+    "uneven": "unevenly spaced",
     "repeated": "repeated",
+    "soft": "soft",
+    "noisy": "noisy",
+    "blocky": "blocky",
+    "small": "too small",
     "short": "shot too short",
     "damaged": "damaged",
 }
@@ -31,6 +42,31 @@ class Position(BaseModel):
 
     frame: int
     stamp: int | None = None
+
+
+class Treatment(BaseModel):
+    """What is done to the frames of one excerpt. Records up to 0.10 have none.
+
+    Attributes:
+        picks: which frames it has, counted from its first; None if it leaves no copy out.
+        picture: the part of the frames between their bars; None if they have none.
+        side: its shorter side, in pixels.
+        too_large_for: the measure for which that is less than `height` allows, if it is.
+        measures: the worst of its `quality.MEASURES` at that size.
+    """
+
+    picks: list[int] | None = None
+    picture: Picture | None = None
+    side: int
+    too_large_for: str | None = None
+    measures: dict[str, float]
+
+
+class Excerpt(Position):
+    """An excerpt's first frame, how its shot is interlaced, and its `treatment`."""
+
+    interlacing: Fields | None = None
+    treatment: Treatment | None = None
 
 
 class Dropped(BaseModel):
@@ -46,21 +82,34 @@ class Chosen(BaseModel):
     Attributes:
         name, file: the video's name as a clip, and its path in the corpus.
         frames: the number of its frames.
-        excerpts: the first frame of each excerpt, in order.
+        excerpts: its excerpts, in order.
+        inherited: the first frames of those that a release up to 0.10 chose. They come before
+            all others as long as they are sound, so that a workspace keeps its trainings.
         dropped: the frames that no excerpt may have. Repetitions are looked for only where an
             excerpt would have been, so `repeated` counts only those frames.
-        field_order, telecine: how it is interlaced, if it is; see `video.fields.Fields`.
         fault: why the file, or a part of it, cannot be read.
     """
 
     name: str
     file: str
     frames: int = 0
-    excerpts: list[Position] = []
+    excerpts: list[Excerpt] = []
+    inherited: list[int] | None = optional()
     dropped: dict[Reason, Dropped] = {}
-    field_order: Literal["tff", "bff", "auto"] | None = None
-    telecine: bool = False
     fault: str | None = None
+
+    @model_validator(mode="before")
+    @classmethod
+    def _from_earlier_release(cls, stored: dict[str, Any]) -> dict[str, Any]:
+        """Up to 0.10, a record had one interlacing for the whole video, and always `telecine`."""
+        if not isinstance(stored, dict) or "telecine" not in stored:
+            return stored
+        order, excerpts = stored.get("field_order"), stored.get("excerpts", [])
+        interlacing = Fields(order, stored["telecine"]) if order else None
+        return stored | {
+            "excerpts": [each | {"interlacing": interlacing} for each in excerpts],
+            "inherited": [each.get("frame") for each in excerpts] or None,
+        }
 
     def why_none(self) -> str:
         """Say why the video gives no excerpt, as the end of a sentence."""

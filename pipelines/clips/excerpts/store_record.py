@@ -11,7 +11,7 @@ from pydantic import BaseModel
 
 from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.excerpts import reading, record
-from pipelines.clips.excerpts.record import Chosen, Reason
+from pipelines.clips.excerpts.record import Chosen, Excerpt, Reason
 from pipelines.clips.store import Store
 from pipelines.params import Excerpts
 
@@ -68,8 +68,8 @@ def make(wholes: Sequence[SourceClip], videos: Sequence[Chosen], risks: list[str
         affected = [video for video in videos if reason in video.dropped]
         affected.sort(key=lambda video: -video.dropped[reason].frames)
         for video in affected[:_EXAMPLES]:
-            start = video.dropped[reason].example
-            clip = reading.source_clip(by_name[video.name], video, start, one_frame, "train")
+            start = Excerpt(**video.dropped[reason].example.model_dump())
+            clip = reading.source_clip(by_name[video.name], start, one_frame, "train")
             frame, seconds = reader.still(clip, STILL_HEIGHT)
             jpeg = io.BytesIO()
             Image.fromarray(frame).save(jpeg, "JPEG", quality=80)

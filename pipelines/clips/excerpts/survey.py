@@ -6,32 +6,29 @@ Where the pieces begin depends only on the file, so any number of workers gives 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
-from functools import lru_cache
+from fractions import Fraction
+from functools import lru_cache, partial
 from itertools import accumulate, takewhile
 from pathlib import Path
 
+import av
 import cv2
 import numpy as np
 from av.video.reformatter import VideoReformatter
 
 from pipelines.clips import video
 from pipelines.clips.corpora.source_clips import Frames, Video
-from pipelines.clips.excerpts.measures import HEIGHT, HOLD, MEASURES, WIDTH, measure
-from pipelines.clips.video.fields import Fields, detect
+from pipelines.clips.excerpts.measures import AHEAD, COLUMNS, HEIGHT, MEASURES, WIDTH, Seen, measure
 from pipelines.clips.video.seeking import Stretch, open_at, stretches
 from pipelines.support.errors import VSRError
 
 PIECE = 500
 """The least frames in a piece of a long video. Opening the file costs as much as a few frames."""
 
-_FIELD_FRAMES = 31
-"""The frames of each piece in which interlacing is looked for: six cycles of telecine."""
-_FIELD_COLUMNS = 128
-_SCALARS = ["stamp", "detail", "flat", "step", "likeness", "frozen"]
+_SCALARS = [name for name in MEASURES.names or () if name not in ("cells", "descriptor")]
 
 
 @dataclass(frozen=True)
@@ -43,6 +40,7 @@ class Outline:
         has_stamps: whether its frames are found by their stamps, instead of their numbers.
         size: the (height, width) of its frames.
         tagged_interlaced: whether its file says that it is interlaced.
+        pixel_aspect: the width of its pixels over their height, before any rotation.
         fault: why it cannot be read at all.
     """
 
@@ -50,18 +48,18 @@ class Outline:
     has_stamps: bool = False
     size: tuple[int, int] = (0, 0)
     tagged_interlaced: bool = False
+    pixel_aspect: Fraction = Fraction(1)
     fault: str | None = None
 
 
 @dataclass(frozen=True)
 class Piece:
-    """The `measures` of the frames of one stretch, and how these are interlaced.
+    """The `measures` of the frames of one stretch.
 
     If the stretch cannot be decoded, `fault` says why, and the measures are zeros.
     """
 
     measures: np.ndarray
-    interlacing: Fields | None = None
     fault: str | None = None
 
 
@@ -101,9 +99,21 @@ def outline(location: Video | Frames) -> Iterator[Outline]:
         info = video.probe(path, first_only=True)
         video.check_pixels(path, info, deep=True, alpha="drop")
         parts, has_stamps = stretches(path, PIECE)
-        yield Outline(parts, has_stamps, (info.height, info.width), info.interlaced)
+        size = info.height, info.width
+        aspect = info.pixel_aspect if info.coded == size else 1 / info.pixel_aspect
+        yield Outline(parts, has_stamps, size, info.interlaced, aspect)
     except VSRError as error:
         yield Outline(fault=local.explain(error, location))
+
+
+Job = tuple[Video | Frames, Stretch, int]
+"""A video, one of its stretches, and the number of the frames before that."""
+
+
+def jobs(location: Video | Frames, outline: Outline) -> list[Job]:
+    """The jobs with which a `Surveyor` measures all of a video."""
+    firsts = accumulate((stretch.frames for stretch in outline.stretches), initial=0)
+    return [(location, *each) for each in zip(outline.stretches, firsts, strict=False)]
 
 
 class Surveyor:
@@ -112,58 +122,59 @@ class Surveyor:
     def __init__(self) -> None:
         self._local = LocalFile()
 
-    def __call__(self, job: tuple[Video | Frames, Stretch]) -> Iterator[Piece]:
-        location, stretch = job
+    def __call__(self, job: Job) -> Iterator[Piece]:
+        location, stretch, first = job
         try:
             if isinstance(location, Frames):
-                yield _measure_images(location, stretch)
+                yield _measure_images(location, stretch, first)
             else:
-                yield _measure_video(self._local(location), stretch)
+                yield _measure_video(self._local(location), stretch, first)
         except VSRError as error:
             fault = self._local.explain(error, location)
             yield Piece(np.zeros(stretch.frames, MEASURES), fault=fault)
 
 
-def _measure_images(location: Frames, stretch: Stretch) -> Piece:
+def _measure_images(location: Frames, stretch: Stretch, first: int) -> Piece:
     assert stretch.start is not None and stretch.end is not None
-    part = replace(location, names=location.names[stretch.start : stretch.end + HOLD])
-    thumbnails = (
-        (0, cv2.resize(frame["rgb"], (WIDTH, HEIGHT), interpolation=cv2.INTER_NEAREST_EXACT))
-        for frame in part.read()
-    )
-    return Piece(np.fromiter(measure(thumbnails), MEASURES, stretch.frames))
+    part = replace(location, names=location.names[stretch.start : stretch.end + AHEAD])
+
+    def seen(rgb: np.ndarray) -> Seen:
+        thumbnail = cv2.resize(rgb, (WIDTH, HEIGHT), interpolation=cv2.INTER_NEAREST_EXACT)
+        luma = partial(cv2.cvtColor, rgb, cv2.COLOR_RGB2GRAY)
+        return Seen(0, (rgb.shape[0], rgb.shape[1]), thumbnail, None, luma)
+
+    frames = (seen(frame["rgb"]) for frame in part.read())
+    return Piece(np.fromiter(measure(frames, first), MEASURES, stretch.frames))
 
 
-def _measure_video(path: Path, stretch: Stretch) -> Piece:
-    to_thumbnail, to_lines = VideoReformatter(), VideoReformatter()
-    lines: list[np.ndarray] = []
+def _measure_video(path: Path, stretch: Stretch, first: int) -> Piece:
+    to_thumbnail, to_columns, to_luma = _thinner("rgb24"), _thinner("gray"), _thinner("gray")
 
-    def thumbnails() -> Generator[tuple[int, np.ndarray], None, None]:
+    def seen() -> Generator[Seen, None, None]:
         with open_at(path, stretch.start, rough=True) as (_, frames):
             for frame in frames:
-                if len(lines) < _FIELD_FRAMES:
-                    # Interlacing shows between lines, so only the columns are thinned.
-                    luma = to_lines.reformat(
-                        frame,
-                        _FIELD_COLUMNS,
-                        frame.height,
-                        "gray",
-                        interpolation="POINT",
-                        threads=1,
-                    )
-                    lines.append(luma.to_ndarray().copy())
-                small = to_thumbnail.reformat(
-                    frame, WIDTH, HEIGHT, "rgb24", interpolation="POINT", threads=1
-                )
-                yield frame.pts or 0, small.to_ndarray()
+                height, width = frame.height, frame.width
+                thumbnail = to_thumbnail(frame, HEIGHT, WIDTH)
+                columns = to_columns(frame, height, COLUMNS)
+                luma = partial(to_luma, frame, height, width)
+                yield Seen(frame.pts or 0, (height, width), thumbnail, columns, luma)
 
     def is_inside(row: tuple[object, ...]) -> bool:
         return stretch.end is None or row[0] < stretch.end  # type: ignore[operator]
 
-    with closing(thumbnails()) as decoded:
-        measures = np.fromiter(takewhile(is_inside, measure(decoded)), MEASURES)
-    same_size = [luma for luma in lines if luma.shape == lines[0].shape]
-    return Piece(measures, detect(same_size))
+    with closing(seen()) as decoded:
+        return Piece(np.fromiter(takewhile(is_inside, measure(decoded, first)), MEASURES))
+
+
+def _thinner(pixels: str) -> Callable[[av.VideoFrame, int, int], np.ndarray]:
+    """A function that takes so many evenly spaced rows and columns of a frame, in a format."""
+    reformatter = VideoReformatter()
+
+    def thin(frame: av.VideoFrame, rows: int, columns: int) -> np.ndarray:
+        small = reformatter.reformat(frame, columns, rows, pixels, interpolation="POINT", threads=1)
+        return small.to_ndarray()
+
+    return thin
 
 
 class Survey:
@@ -177,7 +188,6 @@ class Survey:
         scalars: (frames,) the fields of `MEASURES` other than `cells` and `descriptor`.
         damaged: (frames,) whether a frame's stretch could not be decoded.
         fault: why the video, or the first of those stretches, could not be read.
-        interlacing: how most of the video is interlaced; None if it is progressive.
     """
 
     def __init__(self, outline: Outline, load: Callable[[int], Piece]) -> None:
@@ -186,16 +196,13 @@ class Survey:
         scalar = np.dtype([(name, MEASURES[name]) for name in _SCALARS])
         scalars, damaged = [np.zeros(0, scalar)], [np.zeros(0, bool)]
         self.fault = outline.fault
-        votes: Counter[Fields | None] = Counter()
         for piece in map(self._load, range(len(outline.stretches))):
             scalars.append(piece.measures[_SCALARS].astype(scalar))
             damaged.append(np.full(len(piece.measures), piece.fault is not None))
             self.fault = self.fault or piece.fault
-            votes[piece.interlacing] += 1
         self._starts = list(accumulate(map(len, scalars)))
         self.frames = self._starts[-1]
         self.scalars, self.damaged = np.concatenate(scalars), np.concatenate(damaged)
-        self.interlacing = _most_likely(votes, outline.tagged_interlaced)
         self.release()
 
     def descriptor(self, frame: int) -> np.ndarray:
@@ -227,14 +234,3 @@ def _unit(descriptors: np.ndarray) -> np.ndarray:
     """Stored descriptors in float32, with the length 1 that rounding took; zeros stay zeros."""
     exact = descriptors.astype(np.float32)
     return np.asarray(exact / np.linalg.norm(exact, axis=-1, keepdims=True).clip(1e-6))
-
-
-def _most_likely(votes: Counter[Fields | None], is_tagged: bool) -> Fields | None:
-    """The interlacing of a video, given what each of its pieces showed.
-
-    A piece without motion looks progressive, so the file's tag decides unless most pieces disagree.
-    """
-    progressive = votes.pop(None, 0)
-    if votes and (is_tagged or votes.total() > progressive):
-        return votes.most_common(1)[0][0]
-    return Fields("auto") if is_tagged else None

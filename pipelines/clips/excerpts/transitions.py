@@ -4,7 +4,8 @@ A dissolve shows (1 - a) A + a B, where a rises from 0 to 1. Whatever moves in A
 of that image is (1 - a)² var A + a² var B + 2 a (1 - a) cov(A, B), which dips halfway. A fade is a
 dissolve with a blank image. Every interval of frames is compared with this curve, for three
 variances: of the gradient, of the brightness and of the colour. The interval's *fit* is by how much
-the curve's misfit is lower than that of a steady change, relative to the curve's.
+the curve's misfit is lower than that of a steady change, relative to the curve's. A pan can follow
+the curve by chance, so an interval whose change is explained by motion does not count.
 """
 
 from __future__ import annotations
@@ -38,6 +39,8 @@ _BLANK = 3.0
 """The most contrast of the frame in which a fade ends: a standard deviation in 8-bit levels."""
 _MIN_GROWTH = 1.03
 """Away from that frame, the fade lasts while the contrast grows by this factor in three frames."""
+_MIN_UNEXPLAINED = 0.6
+"""Of the change between the ends of a transition, motion leaves at least this share unexplained."""
 _BLOCK = 1000
 """The intervals that begin in this many frames are tried together, which bounds the memory."""
 
@@ -50,11 +53,15 @@ class Transitions:
     fits: np.ndarray
 
 
-def find(detail: np.ndarray, cells: Callable[[int, int], np.ndarray]) -> Transitions:
+def find(
+    detail: np.ndarray, unexplained: np.ndarray, cells: Callable[[int, int], np.ndarray]
+) -> Transitions:
     """Find the fades and dissolves of a video.
 
     Args:
         detail: (T,) the energy of each frame's gradient.
+        unexplained: (2, T) a lower and an upper bound of how much the brightness of the cells has
+            changed up to each frame, other than by motion.
         cells: returns the `cuts.signature` of the frames from one number to before another,
             (frames, 16, 16, 3).
     """
@@ -68,6 +75,9 @@ def find(detail: np.ndarray, cells: Callable[[int, int], np.ndarray]) -> Transit
         for length in _LENGTHS:
             fit = _fit(variances, layers, length)[:_BLOCK]
             firsts = np.flatnonzero(fit > DOUBTFUL)
+            change = np.abs(layers[0][firsts + length] - layers[0][firsts]).mean(1)
+            most = unexplained[1, block + firsts + length] - unexplained[0, block + firsts]
+            firsts = firsts[most >= _MIN_UNEXPLAINED * change]
             ends = np.column_stack([firsts, firsts + length]) + block
             intervals.append(np.column_stack([fit[firsts], ends]))
     found = _select(np.concatenate([np.zeros((0, 3)), *intervals]), len(detail))

@@ -25,8 +25,14 @@ CYCLE = 5
 _MOVING = 0.5
 """The mean difference between two fields, in 8-bit levels, above which they count as moving."""
 
-_ENOUGH = 20
-"""Detection stops after this many cycles with motion."""
+_ENOUGH = 20 * CYCLE
+"""Detection stops after this many frames with motion."""
+
+_FAINT = 0.04
+"""Two ways of weaving are alike if their combing differs by less than this share."""
+
+COMPARED = 5
+"""The number of values that `compare` returns."""
 
 _FEWEST_PIXELS = 20_000
 """In a clip with fewer pixels, noise can look like combing, so only its tag is believed."""
@@ -153,39 +159,71 @@ def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
         tagged: whether its file is tagged as interlaced, which decides if the frames are
             inconclusive.
     """
-    combs = np.zeros(3)
-    cycles: list[bool] = []
-    steps: list[list[float]] = []
-    for previous, frame in itertools.pairwise(
-        luma[: len(luma) // 2 * 2, ::2].astype(np.float32) for luma in lumas
-    ):
-        if len(frame) < 4 or len(cycles) == _ENOUGH:
+    rows, moving = [], 0
+    for previous, frame in itertools.pairwise(Woven(luma[:, ::2]) for luma in lumas):
+        rows.append(compare(previous, frame))
+        moving += min(rows[-1][:2]) > _MOVING
+        if moving == _ENOUGH:
             break
-        steps.append([float(np.abs(frame[side::2] - previous[side::2]).mean()) for side in (0, 1)])
-        if max(steps[-1]) > _MOVING:
-            combs += _comb(frame, frame), _comb(frame, previous), _comb(previous, frame)
-        if len(steps) == CYCLE:
-            median_step = np.median(steps, axis=0)
-            cycles += (
-                [bool((np.min(steps, axis=0) < 0.35 * median_step).all())]
-                if median_step.min() > _MOVING
-                else []
-            )
-            steps = []
-    own, top_first, bottom_first = combs
-    near, far = sorted((top_first, bottom_first))
-    if own < 0.8 * near:
-        return None
-    if far <= 1.15 * near:
-        return Fields("auto") if tagged else None
-    return Fields(
-        "tff" if top_first < bottom_first else "bff", bool(cycles) and float(np.mean(cycles)) > 0.7
-    )
+    return judge(np.array(rows).reshape(-1, COMPARED), Fields("auto") if tagged else None)
 
 
-def _comb(top: np.ndarray, bottom: np.ndarray) -> float:
-    """Measure the combing when the even lines of `top` are woven with the odd lines of `bottom`.
+class Woven:
+    """The two fields of a luma (H, W) in 8-bit levels, prepared for `compare`."""
 
-    It is the mean of |line above + line below - 2 * odd line|.
+    def __init__(self, luma: np.ndarray) -> None:
+        lines = len(luma) // 2 * 2
+        self.top, self.bottom = (luma[side:lines:2].astype(np.float32) for side in (0, 1))
+        self.around = self.top[:-1] + self.top[1:]
+        self.between = 2 * self.bottom[:-1]
+
+
+def compare(previous: Woven, frame: Woven) -> tuple[float, ...]:
+    """Measure how the fields of two successive frames differ, for `judge`.
+
+    Returns:
+        The mean change of the top and of the bottom field; and the combing of the frame, of its top
+        field with the previous bottom one, and of the reverse. Combing is the mean of
+        |line above + line below - 2 * odd line|. All are 0 if the frames cannot be compared.
     """
-    return float(np.abs(top[:-2:2] + top[2::2] - 2 * bottom[1:-1:2]).mean())
+    if previous.top.shape != frame.top.shape or len(frame.top) < 2:
+        return (0.0,) * COMPARED
+    pairs = [
+        (frame.top, previous.top),
+        (frame.bottom, previous.bottom),
+        (frame.around, frame.between),
+        (frame.around, previous.between),
+        (previous.around, frame.between),
+    ]
+    return tuple(float(np.abs(one - other).sum()) / one.size for one, other in pairs)
+
+
+def judge(compared: np.ndarray, otherwise: Fields | None) -> Fields | None:
+    """How successive frames are interlaced, as `detect` explains, given their rows of `compare`.
+
+    The result is `otherwise` if they are inconclusive, as frames without motion are.
+    """
+    steps, combs = compared[:, :2], compared[:, 2:]
+    combs = combs[steps.max(1) > _MOVING]
+    if not len(combs):
+        return otherwise
+    own, top_first, bottom_first = combs.mean(0, dtype=float)
+    near, far = sorted((top_first, bottom_first))
+    # What stands still adds the same to all three, so their differences also show a small motion.
+    is_even = near - own > max(_FAINT * near, 2 * (far - near))
+    if own < 0.8 * near or is_even:
+        return None
+    agreeing = np.mean((combs[:, 1] < combs[:, 2]) == (top_first < bottom_first))
+    is_steady = len(combs) >= 2 * CYCLE and agreeing > 0.9
+    is_uneven = far - near > max(_FAINT * near, 2 * (near - own))
+    if far <= 1.15 * near and not (is_steady and is_uneven):
+        return otherwise
+    return Fields("tff" if top_first < bottom_first else "bff", _is_telecine(steps))
+
+
+def _is_telecine(steps: np.ndarray) -> bool:
+    """Whether most cycles with motion repeat both fields, given the change (T, 2) of each field."""
+    cycles = steps[: len(steps) // CYCLE * CYCLE].reshape(-1, CYCLE, 2)
+    usual = np.median(cycles, axis=1)
+    repeats_both = (cycles.min(1) < 0.35 * usual).all(1)[usual.min(1) > _MOVING]
+    return bool(len(repeats_both) and repeats_both.mean() > 0.7)

@@ -97,9 +97,12 @@ def _of_store(name: str, store: Store, chosen: store_record.Summary) -> ContactS
     ]
     if len(kept) < len(store.clips):
         facts.append(f"At most {_MOST} of each split are shown.")
-    if chosen.dropped:
-        reasons = [f"{frames:,} ({REASONS[reason]})" for reason, frames in chosen.dropped.items()]
-        facts.append(f"Frames that were left out: {', '.join(reasons)}.")
+    used = sum(clip.frames for clip in store.clips.values())
+    shares = {"in excerpts": used}
+    shares |= {REASONS[reason]: frames for reason, frames in chosen.dropped.items()}
+    shares["usable, but not needed"] = chosen.frames - sum(shares.values())
+    listed = [f"{frames:,} ({what})" for what, frames in shares.items() if frames]
+    facts.append(f"The frames are: {', '.join(listed)}.")
     warnings = [f"{file} gave no excerpt: {why}." for file, why in chosen.unused.items()]
     warnings += [f"{risk[0].upper()}{risk[1:]}." for risk in chosen.risks]
     dropped = [

@@ -151,9 +151,7 @@ def _list_excerpts(
     for video in record.videos:
         for start in video.excerpts:
             split = assigned[clip_name(video.name, start.frame)]
-            clips.append(
-                reading.source_clip(by_name[video.name], video, start, corpus.excerpts, split)
-            )
+            clips.append(reading.source_clip(by_name[video.name], start, corpus.excerpts, split))
     return sorted(clips, key=lambda clip: clip.name)
 
 

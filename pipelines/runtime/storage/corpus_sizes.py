@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from fractions import Fraction
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,6 +21,7 @@ from pipelines.clips import places, readers
 from pipelines.clips.corpora import own_footage, pairs, selection
 from pipelines.clips.corpora.registry import LAYOUTS
 from pipelines.clips.corpora.source_clips import Frames, SourceClip, Video
+from pipelines.clips.excerpts import framing
 from pipelines.clips.store import Store
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.reader import VideoReader
@@ -144,9 +146,8 @@ def _of_clips(clips: Sequence[SourceClip], excerpts: params.Excerpts | None = No
 def _excerpts_of(video: Shape, excerpts: params.Excerpts) -> tuple[int, Shape]:
     """The most excerpts that a video can give, and the shape of each."""
     count = min(excerpts.per_video, video.frames // excerpts.frames)
-    height = min(video.height, excerpts.height or video.height)
-    width = min(video.width, excerpts.width or round(video.width * height / video.height))
-    return count, Shape(excerpts.frames, height, width)
+    scaled = framing.scaled((video.height, video.width), Fraction(1), excerpts.height)
+    return count, Shape(excerpts.frames, *framing.cropped(scaled, excerpts.width))
 
 
 def _shape(clip: SourceClip) -> Shape:

@@ -10,7 +10,7 @@ from pipelines import params
 from pipelines.clips import readers
 from pipelines.clips.captions import sources, stored
 from pipelines.clips.excerpts import reading
-from pipelines.clips.excerpts.record import Chosen, Position
+from pipelines.clips.excerpts.record import Excerpt
 from pipelines.clips.video.images import encode_png
 from pipelines.runtime.dvc import sources as checksums
 from pipelines.support.errors import VSRError
@@ -132,8 +132,8 @@ def test_text_files_beside_the_folders_of_pairs(tmp_path):
 
 def test_an_excerpt_has_the_caption_of_its_video(root):
     read(root, TABLE)
-    video, chosen = readers.list_clips(corpus(), root)[0], Chosen(name="a", file="a.mp4")
-    excerpt = reading.source_clip(video, chosen, Position(frame=7), corpus().excerpts, "test")
+    video = readers.list_clips(corpus(), root)[0]
+    excerpt = reading.source_clip(video, Excerpt(frame=7), corpus().excerpts, "test")
     assert (excerpt.name, excerpt.caption) == ("a@000007", CAPTIONS["a"])
 
 

@@ -22,7 +22,8 @@ def starts(chosen):
 def test_no_excerpt_holds_a_cut_a_transition_a_title_or_a_still(seed, tmp_path):
     clips = [shot(number, 120, (144, 256)) for number in range(10)]
     truth = splice(clips, tmp_path / "film.mp4", (144, 256), seed)
-    (chosen,) = choose([tmp_path / "film.mp4"], ALL)
+    # Splicing enlarges its crops of these small clips, which makes many of them soft.
+    (chosen,) = choose([tmp_path / "film.mp4"], ALL.model_copy(update={"min_sharpness": 0}))
     found = judge(chosen, truth)
     assert len(set(truth.kinds)) > 2 and found.usable == 10
     assert found.spoilt == [] and found.covered >= 0.9 * found.usable

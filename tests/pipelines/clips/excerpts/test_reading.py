@@ -22,7 +22,7 @@ def excerpt(path, **size):
     settings = Excerpts(frames=8, per_video=1, **size)
     (chosen,) = choose([path], settings)
     whole = SourceClip(path.stem, "train", path.name, None, Video(Folder(path.parent), path.name))
-    clip = reading.source_clip(whole, chosen, chosen.excerpts[0], settings, "test")
+    clip = reading.source_clip(whole, chosen.excerpts[0], settings, "test")
     *batches, about = reading.ExcerptReader()(clip)
     frames = np.stack([frame["rgb"] for batch in batches for frame in batch])
     assert frames.shape == (8, about.height, about.width, 3) and frames.dtype == np.uint8
@@ -123,4 +123,5 @@ def test_a_subtitle_in_a_bar_is_cropped_with_it():
         np.asarray(Image.fromarray(FILMED[0]).resize((256, 192))), [(40, 40), (0, 0), (0, 0)]
     )
     frame[245:260, 60:200:3] = 255
-    assert bars.picture(frame) == (range(44, 228), range(256))
+    lines = bars.of_shot(bars.margins(frame[..., 1])[None])
+    assert bars.inside(lines, frame.shape[:2]) == (44, 0, 184, 256)

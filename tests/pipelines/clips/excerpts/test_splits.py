@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines.clips.excerpts import splits
-from pipelines.clips.excerpts.record import Chosen, Position
+from pipelines.clips.excerpts.record import Chosen, Excerpt
 from pipelines.params import Footage
 from pipelines.support.errors import VSRError
 from pipelines.support.excerpt_names import video_and_frame
@@ -21,7 +21,7 @@ def corpus(**keys):
 
 def videos(**counts):
     return [
-        Chosen(name=name, file=name, excerpts=[Position(frame=10 * n) for n in range(count)])
+        Chosen(name=name, file=name, excerpts=[Excerpt(frame=10 * n) for n in range(count)])
         for name, count in counts.items()
     ]
 

@@ -164,7 +164,7 @@ def _suites(
     everything = {axis: [cell[index] for cell in cells] for index, axis in enumerate(axes)}
     taken = {
         *today["suites"],
-        *(name for study in studies.shipped().values() for name in study.tree["suites"]),
+        *(name for study in studies.shipped().values() for name in study.suites),
     }
     suites = old["suites"] or {
         "earlier": {"title": "Tested before the upgrade", **everything, "metrics": ["psnr"]}

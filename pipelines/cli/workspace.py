@@ -10,7 +10,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -53,14 +53,22 @@ def init(
             metavar="PATH",
             help="Begin with a comparison on your own footage: a folder of videos or of frame "
             "folders, or a video; can be repeated. The study takes excerpts, degrades them in five "
-            "ways, computes masks and flow, and trains several methods on a CPU.",
+            "ways, computes masks and flow, and trains the papers' methods alike.",
         ),
     ] = None,
+    size: Annotated[
+        Literal["small", "published"],
+        typer.Option(
+            help="The networks of --footage: small ones for a CPU, or the papers' own for GPUs."
+        ),
+    ] = "small",
 ) -> None:
     """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
     from pipelines.runtime.dvc import cells_file
     from pipelines.workspace import creation, studies
 
+    if size == "published" and not footage:
+        raise VSRError("--size is that of the study of your footage: add --footage DIR.")
     root = folder.expanduser().resolve()
     names = study or ([] if footage else [studies.STARTER])
     contents = [_join_names(names)] if names else []
@@ -68,7 +76,7 @@ def init(
     if footage:
         from pipelines.tools import footage_study  # it imports OpenCV
 
-        own = footage_study.make(root, footage)
+        own = footage_study.make(root, footage, size)
         first_text, links = own.text, own.links
         contents.insert(0, f"a study of your footage: {own.size}")
     merged = creation.params_of(names, first_text)
@@ -80,6 +88,11 @@ def init(
     print(f"Made a workspace in {root} with {'; and '.join(contents)}.")
     _say_kept(merged)
     _say_needs(loaded)
+    if size == "published":
+        from pipelines.runtime.storage import space
+
+        print(space.of_whole_study(root, loaded))
+    is_for_gpus = size == "published" or studies.OF_PAPER_SIZE & {*names}
     scripts = Path(sys.executable).parent
     python = shutil.which("python")
     activate = (
@@ -91,7 +104,7 @@ def init(
         "\nNext:",
         f"cd {shlex.quote(str(folder))}",
         *activate,
-        *(_FOR_GPUS if studies.OF_PAPER_SIZE & {*names} else _FOR_A_CPU),
+        *(_FOR_GPUS if is_for_gpus else _FOR_A_CPU),
         sep="\n  ",
     )
 
@@ -146,7 +159,7 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
     lacking = [suite for suite in suites if suite not in loaded.suites]
     if not (names or lacking):
         return loaded
-    offered = {suite for study in studies.shipped().values() for suite in study.tree["suites"]}
+    offered = {suite for study in studies.shipped().values() for suite in study.suites}
     if misspelt := [suite for suite in lacking if suite not in offered]:
         raise unknown("suite", misspelt[0], {*loaded.suites, *offered})
     needed_studies = studies.providing(names, lacking)

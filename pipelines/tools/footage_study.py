@@ -1,9 +1,8 @@
-"""Writes the study of `vsr init --footage`, with as many excerpts as a CPU handles in minutes."""
+"""Writes the study of `vsr init --footage`, with as many excerpts as suit its size."""
 
 from __future__ import annotations
 
 import json
-import math
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -11,17 +10,53 @@ from pathlib import Path
 from string import Template
 
 from pipelines.clips import discovery, places
+from pipelines.params.comparisons.schema import Size
+from pipelines.params.comparisons.table import table
 from pipelines.support.console.notes import counted
 from pipelines.support.errors import VSRError
 
 LINKS = Path("footage")
 """The workspace's folder of links to the footage, if that is not one folder already."""
 
-EXCERPTS = 36
-"""The number of excerpts that the study is sized for."""
-FRAMES = 9
-"""The length of an excerpt. It is odd, so that dropping every second frame keeps both ends."""
 _MAX_TEST, _MAX_VALIDATION = 12, 3
+
+
+@dataclass(frozen=True)
+class _Sizing:
+    """The footage that a study takes.
+
+    Attributes:
+        excerpts: the number of excerpts that it is sized for.
+        frames: the length of an excerpt. It is odd, so that dropping every second frame keeps both ends.
+        sides: the keys `height` and `width` of `excerpts`.
+        tested: the share of the videos that are tested on.
+        about: the comment on its key `size`.
+    """
+
+    excerpts: int
+    frames: int
+    sides: str
+    tested: float
+    about: str
+
+
+_SIZINGS = {
+    "small": _Sizing(
+        excerpts=32,
+        frames=7,
+        sides="height: 256, width: 384",
+        tested=0.3,
+        about="Small networks, fine-tuned on a CPU. For GPUs, make a study with `vsr init --size published`.",
+    ),
+    # STAR's own recipe has the longest samples, of 32 frames, and the largest, of 512 pixels.
+    "published": _Sizing(
+        excerpts=480,
+        frames=33,
+        sides="height: 720",
+        tested=0.15,
+        about="The papers' networks, with their pretrained parts. Try it first with `vsr repro --trial`.",
+    ),
+}
 
 
 @dataclass(frozen=True)
@@ -33,11 +68,12 @@ class FootageStudy:
     size: str
 
 
-def make(root: Path, footage: Sequence[str]) -> FootageStudy:
+def make(root: Path, footage: Sequence[str], size: Size = "small") -> FootageStudy:
     """Write a study for the workspace `root`. No file of the footage is opened.
 
     Args:
         footage: folders and video files as the user typed them, or the address of one S3 prefix.
+        size: that of the compared networks.
 
     Raises:
         VSRError: some footage is missing or has no clips, or the workspace is inside it.
@@ -58,24 +94,28 @@ def make(root: Path, footage: Sequence[str]) -> FootageStudy:
             f"--footage {' and '.join(footage)} has no videos and no folders of frames: give a "
             "folder that has some."
         )
-    per_video = math.ceil(EXCERPTS / count)
+    sizing = _SIZINGS[size]
+    per_video = max(1, round(sizing.excerpts / count))
     validation = min(_MAX_VALIDATION, max(1, count // 10))
-    test = min(_MAX_TEST, max(1, round(count * 0.3)))
+    test = min(_MAX_TEST, max(1, round(count * sizing.tested)))
     text = Template(Path(__file__).with_suffix(".yaml").read_text(encoding="utf-8")).substitute(
         kind=kind,
         source=json.dumps(source, ensure_ascii=False),  # JSON's strings are also YAML's
         hold_out=f"{{validation: {validation}, test: {test}}}",
-        frames=FRAMES,
-        per_video=per_video,
+        excerpts=f"{{frames: {sizing.frames}, per_video: {per_video}, {sizing.sides}}}",
+        priors="{{sam: {sam}, raft: {raft}}}".format(**table().priors[size]),
+        about_size=sizing.about,
+        size=size,
+        iterations=table().budgets[size]["iterations"],
     )
     found = counted(count, "video") if kind == "videos" else f"{counted(count, 'folder')} of frames"
-    size = f"{found}, up to {counted(per_video, 'excerpt')} of {FRAMES} frames from each"
-    if count > 2 * EXCERPTS:
-        size += (
-            f". That is {count / EXCERPTS:.0f} times what the study is sized for, so expect hours "
-            "on a CPU, or `exclude` videos in params.yaml"
+    amount = f"{found}, up to {counted(per_video, 'excerpt')} of {sizing.frames} frames from each"
+    if count > 2 * sizing.excerpts:
+        amount += (
+            f". That is {count / sizing.excerpts:.0f} times what the study is sized for, so expect "
+            "it to take that much longer, or `exclude` videos in params.yaml"
         )
-    return FootageStudy(text, links, size)
+    return FootageStudy(text, links, amount)
 
 
 def _checked(root: Path, typed: str) -> Path:

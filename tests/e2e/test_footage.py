@@ -15,7 +15,6 @@ from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.evaluation import leaks, results
 from pipelines.runtime import tracking
-from tests.support import choices
 from tests.support.front_door import error
 from tests.support.shots import film, shot
 
@@ -67,11 +66,21 @@ def test_unusable_footage_makes_no_workspace(folder, footage, message, vsr, tmp_
 
 
 @pytest.mark.slow
+def test_the_study_for_gpus_has_long_excerpts_and_says_its_disk_space(videos, tmp_path):
+    said = run(tmp_path, "vsr", "init", "study", "--footage", "videos", "--size", "published")
+    assert "Disk space: about" in said and "--trial" in said
+    edit(tmp_path / "study", r"\{iterations: \d+\}", "papers")
+    loaded = params.load(tmp_path / "study/params.yaml")
+    longest = max(loaded.profile_of(name).training.clip_length for name in loaded.experiments)
+    assert 30 <= longest <= loaded.corpora["footage"].excerpts.frames
+
+
+@pytest.mark.slow
 def test_excerpts_stay_on_any_workers_and_when_a_video_is_added(videos, tmp_path):
     run(tmp_path, "vsr", "init", "study", "--footage", "videos")
     root = tmp_path / "study"
     lines = (root / "params.yaml").read_text().splitlines()
-    assert len([line for line in lines if not line.lstrip().startswith("#")]) <= 25
+    assert len([line for line in lines if not line.lstrip().startswith("#")]) <= 16
     said = run(root, "dvc", "repro", "ingest@footage", VSR_WORKERS="1")
     assert "broken.mp4 gives no excerpt: the file is damaged" in said
     before, recorded = clips(root), (root / "splits/footage.json").read_bytes()
@@ -115,12 +124,7 @@ def test_every_cell_of_the_study_has_a_score(videos, tmp_path, monkeypatch):
     root = tmp_path / "study"
     edit(root, "sam: sam2_tiny, raft: raft_small", "sam: felzenszwalb, raft: dis")
     edit(root, r"height: 256, width: 384", "height: 96")
-    tree = choices.shipped(root)
-    for experiment in tree["experiments"].values():
-        profile = tree["methods"][experiment["method"]][experiment["profile"]]
-        if "training" in profile:  # the cascade only joins networks
-            profile["training"] = profile["training"] | {"iterations": 12, "crop": 16}
-    choices.put(root, tree)
+    edit(root, "iterations: 150", "iterations: 12, crop: 16")
     run(root, "dvc", "repro")
     scored = {(c.method, c.degradation) for c in results.load(root / "results") if c.applicable}
     for suite in params.load(root / "params.yaml").suites.values():

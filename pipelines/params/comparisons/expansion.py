@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pipelines.params.comparisons import pairs
 from pipelines.params.comparisons.generated import Generated, shipped_methods
@@ -109,13 +109,16 @@ def _add_reference(name: str, comparison: Comparison, generated: Generated) -> s
     if name in generated.written.tested:
         return name
     entry = reference(name)
+    if "options" in entry:  # no profile has them
+        generated.entries["methods", entry["method"], name] = {"options": entry.pop("options")}
+        entry["profile"] = name
     generated.profile(entry["method"], entry["profile"])
     if "prior" in entry:
         entry["prior"] = generated.prior(entry["prior"], comparison.size)
     return generated.add("baselines", name, entry)
 
 
-def reference(name: str) -> dict[str, str]:
+def reference(name: str) -> dict[str, Any]:
     """The entry of `baselines` for `bicubic`, or for the published weights of this name.
 
     The stage `check` finds out whether there are such weights, because that imports PyTorch.

@@ -114,7 +114,7 @@ methods:
     published:
       stages: [{method: edvr_l, profile: without_tsa, share: 0.5, keeps: [clip_length]}, {method: edvr_l, profile: published, share: 0.5, keeps: [clip_length]}]
 
-# The name of published weights begins with that of their method. These have another profile than `published` or `shipped`, or a prior.
+# The name of published weights begins with that of their method. These need more than its profile `published` or `shipped`.
 references:
   ada_lite: {profile: fixed}
   ada_vsr_collage: {profile: claims_meta}
@@ -131,5 +131,6 @@ references:
   rdg_s_parallax: {profile: claims, prior: rendered}
   rdg_s_rdg: {prior: rendered}
   realbasicvsr_reds_first_stage: {profile: without_gan}
+  realesrgan_x2plus: {options: {scale: 2}}
   safmn_ntire2023: {profile: ntire}
   seem_lite: {prior: sam}

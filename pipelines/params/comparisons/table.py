@@ -63,7 +63,7 @@ class Table(Strict):
     priors: dict[Size, dict[str, str]]
     parts: dict[str, dict[str, Any]]
     methods: dict[str, Method]
-    references: dict[str, dict[str, str]]
+    references: dict[str, dict[str, Any]]
 
 
 @cache

@@ -85,6 +85,12 @@ def announce_in_stage(root: Path, loaded: params.Params, ingesting: str | None =
     announce(root, loaded, stages)
 
 
+def of_whole_study(root: Path, loaded: params.Params) -> str:
+    """The plan's line on disk space, for all stages of a new workspace."""
+    stages = [stage for stage, _, _ in _writers(root, loaded)]
+    return _describe(root, estimate(root, loaded, stages))
+
+
 def estimate(
     root: Path, loaded: params.Params, stages: Collection[str], retested: Collection[str] = ()
 ) -> Estimate:

@@ -7,12 +7,14 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.clips import fit
-from pipelines.clips.store import Store, assemble
+from pipelines.clips.store import Clip, Store, assemble
 from pipelines.evaluation.results import DEFERRED, FAILED_TRAINING, Restored
 from pipelines.graph.kinds.restore import RESTORE
 from pipelines.graph.kinds.shared import HR_CLIPS, LR_CLIPS, TESTED_NETWORK
+from pipelines.params.fitting import at_any_rate
 from pipelines.params.references import why_not_given
 from pipelines.priors import assignment
+from pipelines.restoring.any_rate import RateChange
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.training import saved_network
 from stages.common import Job, begin, check_data, end, main
@@ -59,7 +61,8 @@ def _about(job: Job) -> Restored:
     lr_clips = lr.split(test.split) if lr.clips else []
     clips = [clip.name for clip in lr_clips]
     priors = _priors(job, record)
-    reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips)
+    any_rate = at_any_rate(loaded, *job.keys)
+    reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips, any_rate)
     for prior in loaded.priors_for(name):
         reason = reason or why_not_given(loaded, prior, corpus, degradation)
     if reason is None and record["priors"] and not priors:
@@ -67,6 +70,10 @@ def _about(job: Job) -> Restored:
             f"the network sees {' and '.join(record['priors'])}, and none were computed of "
             f"lr/{corpus}/{degradation}"
         )
+    notes = list(record["notes"])
+    if any_rate and reason is None:
+        for time_factor in sorted(set(map(fit.time_factor, lr_clips))):
+            notes += RateChange.between(time_factor, record["time_scale"]).notes
     lr_size = fit.size(lr_clips[0]) if lr_clips else None
     return Restored(
         method=name,
@@ -80,7 +87,7 @@ def _about(job: Job) -> Restored:
         lr=lr_size,
         applicable=reason is None,
         reason=reason,
-        notes=tuple(record["notes"]),
+        notes=tuple(notes),
         caveats=(FAILED_TRAINING,) if "failures" in record else (),
         inputs={},
         trained_on=record["trained_on"],
@@ -142,19 +149,23 @@ def restore_clips(job: Job, about: Restored, stage: Stage, work: Path, out: Path
     captions = job.path(HR_CLIPS) if loaded.reads_captions(method, corpus) else None
     texts = loaded.prompt_for(method, corpus) or None, captions
     adaptation = saved_network.adaptation(record)
+    any_rate = at_any_rate(loaded, *job.keys)
     clips = run_stage.ClipWork(
         label=job.label,
         source=lr,
         jobs={clip: clip for clip in lr.names(about.split)},
         factory=lambda device: partial(
-            Restore, checkpoint, lr.path, passes, device, priors, adaptation, *texts
+            Restore, checkpoint, lr.path, passes, device, priors, adaptation, *texts, any_rate
         ),
         out=out,
         seconds_per_pixel=_seconds_per_pixel(record, checkpoint),
         runs_network=saved_network.has_weights(checkpoint.parent),
         folder="restored",
     )
-    time_scale = record["time_scale"]
+    lengths = {}
+    for clip in lr.split(about.split):
+        # Frames are added only between the given ones.
+        lengths[clip.name] = _time_scale(record, clip, any_rate) * (clip.frames - 1) + 1
     announce = partial(_announce, method, checkpoint, passes, lr)
     run_stage.make_store(
         stage,
@@ -162,8 +173,7 @@ def restore_clips(job: Job, about: Restored, stage: Stage, work: Path, out: Path
         work=work,
         announce=announce if record.get("pretrained") else None,
         about=lambda device: about.model_dump(mode="json") | {"device": device},
-        # A network that interpolates adds frames only between the given ones.
-        lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},
+        lengths=lengths,
         native=clips.runs_network,
         compress=True,
     )
@@ -185,20 +195,30 @@ def _seconds_per_pixel(record: saved_network.Record, checkpoint: Path) -> float 
     return float(record["time_scale"] * per_frame)
 
 
-def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]) -> str | None:
+def _time_scale(record: saved_network.Record, lr: Clip, any_rate: bool) -> int:
+    """Return how many times higher the frame rate of the restored clip is than the LR clip's."""
+    return fit.time_factor(lr) if any_rate else record["time_scale"]
+
+
+def _misfit(
+    record: saved_network.Record, hr: Store, lr: Store, clips: list[str], any_rate: bool
+) -> str | None:
     """Return why the restored frames would not match the HR frames in size or time, or None."""
     scale = None if record["any_scale"] else record["scale"]
     first = lr.clip(clips[0])
+    if any_rate and record["time_scale"] > 1 and any(lr.clip(clip).frames == 1 for clip in clips):
+        return "the network interpolates between frames, and an LR clip has only one"
     if not fit.has_truth(first):
         corpus_scale = first.attributes.parameters["crop"][0] / first.attributes.height
-        if scale in (None, corpus_scale) and record["time_scale"] == 1:
+        if scale in (None, corpus_scale) and _time_scale(record, first, any_rate) == 1:
             return None
         return (
             f"the corpus is restored at a scale of {corpus_scale:g} and its own frame rate, "
             "and the network has others"
         )
     for clip in clips:
-        reason = fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"])
+        time_scale = _time_scale(record, lr.clip(clip), any_rate)
+        reason = fit.misfit(hr.clip(clip), lr.clip(clip), scale, time_scale)
         if reason:
             return reason
     return None

@@ -46,10 +46,7 @@ def interpolation_lookahead(reach: int) -> int:
 def interpolate_along_flow(clip: Tensor, flow: Tensor) -> Tensor:
     """Double the frame rate of a clip with motion compensation.
 
-    A new frame is the mean of both neighbours, each warped half way along the flow.
-
-    The flow from the new frame to its neighbours is approximated by the neighbours' flows at the
-    same pixel (Jiang et al., "Super SloMo", CVPR 2018, Eq. 4, at t = 1/2).
+    A new frame is the mean of both neighbours, each warped half way, see `frames_between`.
 
     Args:
         clip: (N, T, 3, H, W).
@@ -60,11 +57,29 @@ def interpolate_along_flow(clip: Tensor, flow: Tensor) -> Tensor:
     """
     forward, backward = flow[:, :-1, :2].flatten(0, 1), flow[:, 1:, 2:].flatten(0, 1)
     before, after = clip[:, :-1].flatten(0, 1), clip[:, 1:].flatten(0, 1)
-    to_before = (backward - forward) / 4
-    interpolated = (
-        flow_warp(before, to_before, "border") + flow_warp(after, -to_before, "border")
-    ) / 2
+    interpolated = frames_between(before, after, forward, backward, 1 / 2)
     return interleave(clip, interpolated.unflatten(0, (clip.shape[0], clip.shape[1] - 1)))
+
+
+def frames_between(
+    before: Tensor, after: Tensor, forward: Tensor, backward: Tensor, time: float
+) -> Tensor:
+    """Interpolate between pairs of frames, by warping both along the flow and blending them.
+
+    The flow from a new frame to its neighbours is approximated by the neighbours' flows at the
+    same pixel (Jiang et al., "Super SloMo", CVPR 2018, Eq. 4).
+
+    Args:
+        before, after: (N, 3, H, W).
+        forward, backward: (N, 2, H, W), the flow from `before` to `after`, and back.
+        time: the place of the new frames, from 0 at `before` to 1 at `after`.
+    """
+    rest = 1 - time
+    to_before = time * time * backward - rest * time * forward
+    to_after = rest * rest * forward - rest * time * backward
+    from_before = flow_warp(before, to_before, "border")
+    from_after = flow_warp(after, to_after, "border")
+    return rest * from_before + time * from_after
 
 
 def interleave(given: Tensor, interpolated: Tensor) -> Tensor:

@@ -18,22 +18,38 @@ VECTORS = ("flow", "motion")
 def at_double_rate(name: str, prior: Tensor) -> Tensor:
     """Adapt the prior with the keyword `name` to a clip whose frame rate was doubled.
 
-    Motion is taken to be uniform between two given frames, so displacements are halved. Of any
-    other prior, a new frame gets that of the frame before it. Masks cannot be blended, because a
-    channel does not hold the same object in two frames.
-
     Args:
         prior: (N, T, C, h, w).
 
     Returns:
         (N, 2T - 1, C, h, w).
     """
+    new = of_new_frames(name, prior[:, :-1], prior[:, 1:], 2)
+    return interleave(of_given_frames(name, prior, 2), new)
+
+
+def of_given_frames(name: str, prior: Tensor, factor: int) -> Tensor:
+    """The prior of the given frames, once their frame rate is raised by `factor`."""
+    return prior / factor if name in VECTORS else prior
+
+
+def of_new_frames(name: str, before: Tensor, after: Tensor, factor: int) -> Tensor:
+    """The prior of each new frame between two given ones, if the frame rate is raised by `factor`.
+
+    Motion is taken to be uniform between two given frames, so displacements are divided by
+    `factor`. Of any other prior, a new frame gets that of the frame before it. Masks cannot be
+    blended, because a channel does not hold the same object in two frames.
+
+    Args:
+        name: the prior's keyword.
+        before, after: the prior of the two given frames, (..., C, h, w).
+    """
     if name == "flow":
-        to_next = (prior[:, :-1, :2] - prior[:, 1:, 2:]) / 4
-        return interleave(prior / 2, torch.cat([to_next, -to_next], dim=2))
+        to_next = (before[..., :2, :, :] - after[..., 2:, :, :]) / (2 * factor)
+        return torch.cat([to_next, -to_next], dim=-3)
     if name == "motion":  # it points to the previous frame
-        return interleave(prior / 2, prior[:, 1:] / 2)
-    return interleave(prior, prior[:, :-1])
+        return after / factor
+    return before
 
 
 def upscaled(name: str, prior: Tensor, size: tuple[int, int]) -> Tensor:

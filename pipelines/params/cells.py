@@ -21,6 +21,7 @@ from pipelines.params import (
     Unpaired,
     splits,
 )
+from pipelines.params.fitting import may_have_score
 from pipelines.params.references import has_lr_clips, why_not_given
 
 Pair = tuple[str, str]
@@ -194,7 +195,11 @@ def _stores(loaded: Params, cells: list[Cell], targets: Collection[str]) -> dict
     def read(stage: str, all_splits: bool) -> None:
         whole[stage] = whole.get(stage, False) or all_splits
 
-    for method, pair, all_splits in _readers(loaded, cells):
+    # A cell that can have no score reads only the description of its LR clips.
+    for _, corpus_name, degradation in cells:
+        read(_lr_stage(corpus_name, degradation), False)
+    guided = [cell for cell in cells if taken[cell[0]] and may_have_score(loaded, *cell)]
+    for method, pair, all_splits in _readers(loaded, guided):
         read(_lr_stage(*pair), all_splits)
         for prior in taken[method]:
             if stage := computing.get((prior, *pair)):

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines.clips import fit
 from pipelines.clips.captions import stored
 from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.params import Adaptation, Passes
+from pipelines.restoring.any_rate import RateChange
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:  # importing torch takes seconds
@@ -32,6 +34,8 @@ class Restore:
         adaptation: how to adapt the network to every clip first; None for no adaptation.
         prompt: a description of the clips, for networks that take text.
         captions: the path of a store whose captions replace `prompt` for the clips that have one.
+        any_rate: restore every HR frame once, even if the network's frame rate does not fit the
+            LR clips; see `RateChange`.
 
     Raises:
         VSRError: the checkpoint or a store cannot be read, or the prior is missing.
@@ -47,6 +51,7 @@ class Restore:
         adaptation: Adaptation | None = None,
         prompt: str | None = None,
         captions: Path | None = None,
+        any_rate: bool = False,
     ) -> None:
         # Imported in the worker and not in the driver, because importing torch takes seconds.
         from pipelines import networks
@@ -60,6 +65,7 @@ class Restore:
         self._passes = passes
         self._device = device
         self._adaptation = adaptation
+        self._any_rate = any_rate
         self._priors = {name: Store(path) for name, path in (priors or {}).items()}
         if len(self._priors) < len(self._network.priors):
             raise VSRError(
@@ -93,9 +99,10 @@ class Restore:
             raise (
                 error if repr(clip) in str(error) else VSRError(f"clip {clip!r}: {error}")
             ) from error
+        change = self._rate_change(clip)
         yield ClipAttributes(
             source.split,
-            source.fps * self._network.time_scale,
+            source.fps * (change.raised * self._network.time_scale // change.kept),
             first.shape[0],
             first.shape[1],
             source.source,
@@ -104,24 +111,32 @@ class Restore:
     def _frames(self, network: Network, clip: str, begin: int) -> Iterator[np.ndarray]:
         """Restore a clip from the frame with the index `begin` on."""
         from pipelines.priors import kinds
+        from pipelines.restoring.interpolation import frames_at_rate, prior_at_rate
         from pipelines.restoring.restore import restore
 
+        change = self._rate_change(clip)
         priors = {}
         for name, store in self._priors.items():
             kind = kinds.of_store(name, store, clip)
             kinds.check_fits(network, name, kind, str(store.path))
-            priors[name] = kinds.clip_planes(kind, store, clip)
-        return restore(
+            priors[name] = prior_at_rate(name, kinds.clip_planes(kind, store, clip), change.raised)
+        restored = restore(
             network,
-            self._lr.frames(clip),
+            frames_at_rate(self._lr.frames(clip), change.raised),
             window=self._passes.window,
             overlap=self._passes.overlap,
             mirrored=self._passes.mirrored,
             device=self._device,
             priors=priors,
             size=self._size(clip) if self._network.any_scale else None,
-            begin=begin,
+            begin=begin * change.kept,
         )
+        return islice(restored, 0, None, change.kept)
+
+    def _rate_change(self, clip: str) -> RateChange:
+        if not self._any_rate:
+            return RateChange()
+        return RateChange.between(fit.time_factor(self._lr.clip(clip)), self._network.time_scale)
 
     def _network_for(self, clip: str) -> Network:
         """Return the loaded network, or a copy adapted to the clip if adaptation is on."""

@@ -19,6 +19,7 @@ from pipelines.graph.kinds.shared import (
 )
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
+from pipelines.params.fitting import at_any_rate
 from pipelines.support import layout
 
 _CHECKSUMS = Input(f"{layout.TOOLS}/{score.CELL}.json", role="tool", slot="tested")
@@ -52,6 +53,8 @@ def _entries(study: Study) -> Iterator[Entry]:
             values |= {"tested": TESTED_NETWORK.at(**cell), "settings": PASSES.at(**cell)}
             if study.loaded.tests.corpora[cell["corpus"]].keep_frames is False:
                 values["options"] = " --frames discard" + values["options"]
+            if at_any_rate(study.loaded, *cell.values()):
+                values["options"] = " --rate any" + values["options"]
         yield entry._replace(values=values)
 
 
@@ -69,7 +72,7 @@ RESTORE: StageKind = StageKind(
     entries=_entries,
     params=(TESTED_SPLIT, PASSES, TOOL, guidance.PROMPT),
     may_be_generated=True,
-    options=("frames",),
+    options=("frames", "rate"),
     selectors=guidance.SELECTORS,
     inputs=(HR_CLIPS, LR_CLIPS, TESTED_NETWORK, _CHECKSUMS, guidance.PRIORS),
     fingerprint="${item.module}",

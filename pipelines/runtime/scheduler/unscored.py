@@ -16,13 +16,11 @@ from pipelines.degradations.draw import scale_of, time_scale_of
 from pipelines.evaluation import results
 from pipelines.params import GIVEN, RENDERED, Pairs, Parallax, Params, Unpaired
 from pipelines.params.cells import Cell
+from pipelines.params.fitting import SCALE_ROUNDING, at_any_rate
 from pipelines.params.references import has_lr_clips, why_not_given
 from pipelines.runtime.scheduler.traits import Traits
 from pipelines.support.console.notes import briefly, counted
 from pipelines.support.errors import VSRError
-
-_ROUNDING = 0.01
-"""The relative difference up to which two scales count as equal, since sizes are whole pixels."""
 
 
 def shown_cells(loaded: Params) -> list[Cell]:
@@ -113,7 +111,7 @@ def _why_unfit(
     """Why a network cannot restore a pair of this `scale`, (height, width); None if it can."""
     method, _, degradation = cell
     time_scale = time_scale_of(loaded.recipes.get(degradation, []))
-    if network.time_scale != time_scale:
+    if network.time_scale != time_scale and not at_any_rate(loaded, *cell):
         if network.time_scale == 1:
             does = "does not interpolate frames"
         else:
@@ -121,7 +119,7 @@ def _why_unfit(
         has = "all HR frames" if time_scale == 1 else f"one of {time_scale} HR frames"
         return f"the network {does}, and the LR clips have {has}"
     for side in scale or ():
-        if network.scale and not math.isclose(network.scale, side, rel_tol=_ROUNDING):
+        if network.scale and not math.isclose(network.scale, side, rel_tol=SCALE_ROUNDING):
             return f"the network upscales {network.scale:g} times, and the LR clips need {side:g}"
     if network.priors and not loaded.priors_for(method):
         return f"the network takes {' and '.join(network.priors)}, and its entry has no `prior`"

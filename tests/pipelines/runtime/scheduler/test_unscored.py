@@ -8,6 +8,8 @@ import numpy as np
 from PIL import Image
 
 from pipelines import params
+from pipelines.graph.kinds.restore import RESTORE
+from pipelines.graph.study import Study
 from pipelines.runtime.scheduler import traits, unscored
 from tests.support.project import ROOT
 
@@ -29,6 +31,20 @@ suites:
   all: {title: All, methods: [bicubic, guided], corpora: [own], degradations: [bi_x4, bi_x4_t2, given, rendered], metrics: [psnr]}
   few: {title: Few, methods: [unguided, buffers], corpora: [own], degradations: [bi_x4], metrics: [psnr]}
 """
+
+
+def test_a_suite_at_any_rate_has_scores_under_fewer_frames(tmp_path):
+    shutil.copytree(ROOT / "recipes", tmp_path / "recipes")
+    (tmp_path / "params.yaml").write_text(
+        PARAMS.replace("title: All", "title: All, any_rate: true")
+    )
+    loaded = params.load(tmp_path / "params.yaml")
+    cells = [(method, "own", "bi_x4_t2") for method in ("bicubic", "unguided")]
+    networks = {method: traits.Traits(4, 1, ()) for method, _, _ in cells}
+    assert list(unscored.reasons(tmp_path, loaded, cells, networks)) == cells[1:]
+    options = {entry.key: entry.values["options"] for entry in RESTORE.list_entries(Study(loaded))}
+    assert options["guided-own-bi_x4_t2"] == " --rate any --priors segments"
+    assert options["unguided-own-bi_x4_t2"] == ""
 
 
 def test_each_cell_without_a_score_is_named_with_its_reason(tmp_path):

@@ -25,6 +25,7 @@ class Tiny(nn.Module):
     def __init__(self):
         super().__init__()
         self.head = nn.Conv2d(3, 4, 3, padding=1)
+        nn.init.dirac_(self.head.weight)  # a frozen part must not be random
         self.tail = nn.Conv2d(4, 48, 3, padding=1)
 
     def forward(self, frames):

@@ -94,7 +94,7 @@ def workspace(tmp_path_factory):
         file.write(yaml.safe_dump({"recurrent": profiles}))
     common = {"method": "recurrent", "corpus": "own", "prior": "none", "start": "scratch"}
     experiments = {name: common | {"profile": name, "degradation": "bi_x4"} for name in profiles}
-    experiments["everything"]["degradation"] = "in_step"
+    experiments["everything"] |= {"degradation": "in_step", "start": "base"}  # it freezes a part
     (root / "params.yaml").write_text(PARAMS + yaml.safe_dump({"experiments": experiments}))
     return root
 

@@ -47,6 +47,7 @@ def tiny(params: dict[str, Any]) -> None:
     }
     training |= {"clip_gradients": 1.0, "validate_every": 3, "seed": 0}
     any_scale = [{"op": "bicubic", "scale": {"low": 1, "high": 4}}]
+    learning_flow = [{"prefix": "spynet.", "rate": 0.125, "frozen": 0}]  # it begins at random
     options = {"channels": 4, "blocks": 1, "base": "bicubic"}
     params["methods"] = {
         "bicubic": params["methods"]["bicubic"],
@@ -56,7 +57,7 @@ def tiny(params: dict[str, Any]) -> None:
         "basicvsr_dcgu": {
             "small": {
                 "options": {**options, "hidden": 16},
-                "training": {**training, "degradation": any_scale},
+                "training": {**training, "degradation": any_scale, "groups": learning_flow},
             }
         },
     }

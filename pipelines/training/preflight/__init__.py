@@ -1,8 +1,9 @@
 """Checks experiments before anything is trained, so that a fault shows within seconds.
 
 Read `check` in this file first, which the stage `check` calls for an experiment. It creates the
-network without weights, and tests that the recipe, the corpus and the prior fit it. Three modules
-then run code that is not ours on random data:
+network without weights, and tests that the recipe, the corpus and the prior fit it.
+`samples.py` tests that the clips are long and large enough, and `frozen_parts.py` that no frozen
+part has random weights. Three modules then run code that is not ours on random data:
 
 - `trials.py` tries a user's optimiser, schedule, losses, augmentations and discriminator.
 - `rehearsal.py` takes a foreign network, which is a user's or a library's, through one training
@@ -33,7 +34,7 @@ from pipelines.restoring.devices import gpu_allowed
 from pipelines.support.console import notes
 from pipelines.support.errors import VSRError
 from pipelines.training.objectives import objective
-from pipelines.training.preflight import independence, rehearsal, trials
+from pipelines.training.preflight import frozen_parts, independence, rehearsal, samples, trials
 from pipelines.training.starts import given_weights
 
 
@@ -44,7 +45,8 @@ def check(loaded: Params, name: str) -> None:
 
     Raises:
         VSRError: an option is invalid, the discriminator or the prior is not one that the network
-            uses, or the weights of a loss or an encoder are missing, or the rehearsal fails.
+            uses, or the weights of a loss or an encoder are missing, or as `samples.check` and
+            `frozen_parts.check`, or the rehearsal fails.
     """
     experiment = loaded.experiments[name]
     profile = loaded.profile_of(name)
@@ -55,7 +57,10 @@ def check(loaded: Params, name: str) -> None:
         if training is not None:
             for corpus in experiment.corpora:
                 _check_splits(loaded, corpus)
+            for corpus, degradation in experiment.pairs:
+                samples.check(loaded, corpus, degradation, training)
             _check_mix(loaded, experiment, network)
+            frozen_parts.check(loaded, name, network, training)
             check_discriminator(network, training)
             objective.backbones(training.losses)
             recipes.check(training.degradation or [])

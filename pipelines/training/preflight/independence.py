@@ -79,10 +79,10 @@ def check(create: Callable[[], Network], side: int) -> list[Note]:
     return []
 
 
-def with_seed(name: str, options: Mapping[str, object]) -> Network:
+def with_seed(name: str, options: Mapping[str, object], seed: int = 0) -> Network:
     """Create a network with the same random weights in every process."""
     with torch.random.fork_rng(devices=[]):
-        torch.manual_seed(0)
+        torch.manual_seed(seed)
         return networks.create(name, **options)
 
 

@@ -96,11 +96,7 @@ def begin_with(network: Network, folder: Path | None, strict: bool = True) -> Be
         scopes[prefix] = scope
         target_modules = _by_module(scope)
         source_modules = _by_module(source, getattr(scope, "inherits", None))
-        shared = [
-            module
-            for module in source_modules
-            if source_modules[module].keys() & target_modules.get(module, {}).keys()
-        ]
+        shared = _shared(source_modules, target_modules)
         if not shared or not (strict or fitting_tensors(source.state_dict(), scope.state_dict())):
             raise VSRError(
                 f"{network.name} can use no module of {origin.name} ({source.name}): choose "
@@ -117,7 +113,7 @@ def begin_with(network: Network, folder: Path | None, strict: bool = True) -> Be
                 f"{source.scale:g}"
             )
             for name in rescaled:
-                module = _module_of(name, network)
+                module = module_of(name, network)
                 source_modules[module][name] = target_modules[module][name]
         failure = f"{network.name} cannot start from {origin.name} ({source.name})"
         skipped = []
@@ -160,6 +156,19 @@ def begin_with(network: Network, folder: Path | None, strict: bool = True) -> Be
     notes += [f"its {part} begins at random" for part in untouched]
     missing = [key for key, _ in network.named_parameters() if not _is_inside(key, copied)]
     return Beginning("; ".join(notes), (*random, *untouched), (*missing, *fresh))
+
+
+def modules_from(network: Network, source: Network) -> list[str]:
+    """Return the dotted names of the modules that `begin_with` copies from a trained network."""
+    part = _child_like(network, source)
+    prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))
+    offered = _by_module(source, getattr(scope, "inherits", None))
+    return [prefix + module for module in _shared(offered, _by_module(scope))]
+
+
+def _shared(source: dict[str, State], target: dict[str, State]) -> list[str]:
+    """Return the names of the modules in which two results of `_by_module` share a tensor."""
+    return [module for module in source if source[module].keys() & target.get(module, {}).keys()]
 
 
 def _take_attributes(target: nn.Module, source: Network, failure: str) -> None:
@@ -218,11 +227,11 @@ def _by_module(network: nn.Module, wanted: Callable[[str], bool] | None = None) 
     modules: dict[str, State] = {}
     for name, value in network.state_dict().items():
         if name != attributes.KEY and (wanted is None or wanted(name)):
-            modules.setdefault(_module_of(name, network), {})[name] = value
+            modules.setdefault(module_of(name, network), {})[name] = value
     return modules
 
 
-def _module_of(name: str, network: nn.Module) -> str:
+def module_of(name: str, network: nn.Module) -> str:
     """Return the dotted name of the top-level module that has the tensor `name`."""
     wrapper = PREFIX if isinstance(network, Adapter) and name.startswith(PREFIX) else ""
     return wrapper + name.removeprefix(wrapper).partition(".")[0]

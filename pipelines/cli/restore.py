@@ -115,8 +115,8 @@ def restore(
         typer.Option(
             metavar="FILE|NAME",
             help="The network's weights: a checkpoint of this project, BasicSR, mmagic or "
-            "spandrel, the name of published weights, or models:/vsr@ALIAS in MLflow. If --method "
-            "is also omitted, default weights are used.",
+            "spandrel, the name of published weights or of an experiment in this workspace, or "
+            "models:/vsr@ALIAS in MLflow. If --method is also omitted, default weights are used.",
         ),
     ] = None,
     scale: Annotated[

@@ -68,10 +68,10 @@ class Severity:
 
 
 def near(distance: float) -> str:
-    """A distance between severities as "near", "fairly near" or "far"."""
+    """A distance between severities as "near", "fairly far" or "far"."""
     if distance < NEAR:
         return "near"
-    return "far" if distance > 1.5 else "fairly near"
+    return "far" if distance > 1.5 else "fairly far"
 
 
 def of_frames(frames: Iterable[np.ndarray], crf: float | None) -> Severity | None:

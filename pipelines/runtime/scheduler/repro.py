@@ -483,12 +483,21 @@ def _startable(ready: Sequence[str], running: Sequence[str], jobs: int) -> list[
 
 
 def _order(graph: Graph) -> list[str]:
-    """Sort all stages by priority: `check`, then the one with the longest chain of dependents."""
+    """Sort all stages by priority: `check`, the trainings with all that they read, then the others.
+
+    So no training waits for the LR clips and priors of a test. Within each group, the stage with
+    the longest chain of dependents comes first.
+    """
+    for_training = upstream(graph, {}, filter(creates_by_training, graph))
     chain = dict.fromkeys(graph, 1)
     for stage in reversed([*TopologicalSorter(graph).static_order()]):
         for need in graph[stage]:
             chain[need] = max(chain[need], 1 + chain[stage])
-    return sorted(graph, key=lambda stage: (stage != CHECK, -chain[stage], stage))
+
+    def priority(stage: str) -> tuple[bool, bool, int, str]:
+        return stage != CHECK, stage not in for_training, -chain[stage], stage
+
+    return sorted(graph, key=priority)
 
 
 @contextmanager

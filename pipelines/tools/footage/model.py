@@ -10,7 +10,8 @@ from models import Network
 from pipelines import networks
 from pipelines.restoring import devices, prompts
 from pipelines.restoring.speed import Speed, check_precision, fastest_precision, is_emulated
-from pipelines.support.errors import VSRError
+from pipelines.support import checkout, layout
+from pipelines.support.errors import VSRError, unknown
 from pipelines.tools.footage.guidance import registered
 from pipelines.training.optimisation.selection import mix
 
@@ -62,9 +63,8 @@ def load(
     """Load a network. The arguments are the options of `vsr restore`; `compiled` is --compile.
 
     Args:
-        weights: a checkpoint, or the name of pretrained weights, which are downloaded if they are
-            missing. Without `weights` and `method`, default weights are used and their name is
-            printed.
+        weights: a checkpoint, or a name as for `weights_file`. Without `weights` and `method`,
+            default weights are used and their name is printed.
         method: the network that the checkpoint must hold, or one that needs no weights, such as
             bicubic.
         denoise: from 0 to 1, the share of `realesr_general_x4v3` in a blend with the weights of
@@ -120,12 +120,14 @@ def _blend_with_twin(network: Network, checkpoint: Path | None, share: float) ->
 
 
 def weights_file(text: str) -> Path:
-    """Resolve a path or a name of pretrained weights to a checkpoint, downloading it if needed.
+    """Resolve a path or a name to a checkpoint, downloading it if needed.
 
+    A name is that of pretrained weights, or else of an experiment or baseline of the workspace.
     `models:/vsr@ALIAS` names a model in MLflow.
 
     Raises:
-        VSRError: no pretrained network has this name, or its weights cannot be downloaded.
+        VSRError: no network has this name, it is not trained yet, or its weights cannot be
+            downloaded.
     """
     if text.startswith("models:/"):
         from pipelines.runtime.tracking.model_download import weights_of
@@ -134,9 +136,45 @@ def weights_file(text: str) -> Path:
     from pipelines import weights  # imports the schema of params.yaml, which is slow
 
     path = Path(text)
-    return (
-        path if path.suffix or path.exists() or weights.is_path(text) else weights.checkpoint(text)
-    )
+    if path.suffix or path.is_file() or weights.is_path(text):
+        return path
+    if weights.published(text):
+        _note_namesake(text)
+        return weights.checkpoint(text)
+    return _of_workspace(text)
+
+
+def _of_workspace(name: str) -> Path:
+    """The checkpoint of a network of the current workspace, whose name no published weights have."""
+    from pipelines import params
+    from pipelines.training import saved_network
+    from pipelines.weights.registry import REGISTRY, network_weights
+
+    root = checkout.workspace_here()
+    if root and (file := root / layout.TRAINED / name / saved_network.WEIGHTS).is_file():
+        return file
+    own = list(params.load(root / "params.yaml").networks_tested) if root else []
+    if name in own:
+        raise VSRError(
+            f"{layout.TRAINED}/{name} has no network yet: run `vsr repro {name}`, with --pull if a "
+            "remote has it."
+        )
+    raise unknown("weights", name, {*own, *REGISTRY, *network_weights()})
+
+
+def _note_namesake(name: str) -> None:
+    """Say that published weights are used, if the workspace has an experiment of the same name."""
+    from pipelines.training import saved_network
+
+    root = checkout.workspace_here()
+    folder = Path(layout.TRAINED, name)
+    if root is None or not (root / folder / saved_network.RECORD).is_file():
+        return
+    if "start" in saved_network.read(root / folder).get("params", {}):  # a baseline has none
+        log.info(
+            f"Using the published weights {name}. For your experiment of that name, give "
+            f"{folder / saved_network.WEIGHTS}."
+        )
 
 
 def chosen(method: str | None, weights: Path | None) -> Network:

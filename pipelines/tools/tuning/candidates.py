@@ -72,7 +72,7 @@ def choose(
     for text in dict.fromkeys([*named, *ALWAYS, *filter(weights.local, offered)]):
         path = weights_file(text)
         network = networks.restorer(networks.load(path))
-        registered = path != Path(text) and not weights.is_path(text)
+        registered = path != Path(text) and weights.published(text) is not None
         if network.priors or network.time_scale > 1 or network.frozen:
             raise VSRError(
                 f"--weights {text}: {network.name} needs priors or a pipeline, or adds frames: "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from fractions import Fraction
 from pathlib import Path
 
@@ -13,8 +14,10 @@ import torch
 from PIL import Image
 
 import models
+from pipelines import params
 from pipelines.clips import video
 from tests.support.front_door import NTSC, Vsr, error, film, moving, pngs, put, run_ffmpeg, stored
+from tests.support.project import ROOT
 
 SAME = "--method", "bicubic", "--scale", 1
 LOSSLESS = *SAME, "--codec", "ffv1"
@@ -258,3 +261,21 @@ def test_fields_are_found_and_undone(vsr: Vsr, tmp_path: Path, kind: str, as_vid
             info.has_audio
             and abs(info.fps - (Fraction(24000, 1001) if "telecined" in kind else NTSC)) < 0.1
         )
+
+
+def test_weights_by_the_name_of_an_experiment(
+    vsr: Vsr, tmp_path: Path, x4: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shutil.copytree(ROOT / "recipes", tmp_path / "recipes")
+    for file in "params.yaml", "dvc.yaml":
+        shutil.copy(ROOT / file, tmp_path)
+    name = next(iter(params.load(tmp_path / "params.yaml").experiments))
+    monkeypatch.chdir(tmp_path)
+    source = put(Path("frames"), moving(2))
+    assert f"run `vsr repro {name}`" in error(vsr("restore", source, "a", "--weights", name))
+    assert f"did you mean {name!r}" in error(vsr("restore", source, "a", "--weights", f"{name}x"))
+    (folder := Path("data/trained", name)).mkdir(parents=True)
+    shutil.copy(x4, folder / "model.safetensors")
+    restored(vsr, source, "by_name", "--weights", name)
+    restored(vsr, source, "by_file", "--weights", x4)
+    assert np.array_equal(pngs(Path("by_name")), pngs(Path("by_file")))

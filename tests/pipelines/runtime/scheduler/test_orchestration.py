@@ -635,3 +635,15 @@ def test_a_lock_that_is_being_written_does_not_matter(root: Path) -> None:
         lineage._load_stage.cache_clear()
         (root / "dvc.lock").write_text(part)
         assert lineage.stage("degrade@one-x2", root).run_key == key
+
+
+def test_a_training_does_not_wait_for_the_priors_of_tests() -> None:
+    graph: Graph = {
+        "degrade@own-bd_x4": set(),
+        "degrade@own-bi_x4": set(),
+        "flows@raft-own-bd_x4": {"degrade@own-bd_x4"},
+        "flows@raft-own-bi_x4": {"degrade@own-bi_x4"},
+        "train@sdatc": {"flows@raft-own-bi_x4"},
+        "restore@sdatc-own-bd_x4": {"flows@raft-own-bd_x4", "train@sdatc"},
+    }
+    assert module._order(graph)[:3] == ["degrade@own-bi_x4", "flows@raft-own-bi_x4", "train@sdatc"]

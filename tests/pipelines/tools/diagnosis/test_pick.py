@@ -107,6 +107,7 @@ def test_the_nearest_degradation_answers(tmp_path: Path) -> None:
         assert (
             said["method"] not in far
             and "No tested degradation is near" in far
+            and "Its distance is 0.60, fairly far" in far
             and "vsr tune 'my clip'" in far
         )
     with pytest.raises(VSRError, match="scale 3"):

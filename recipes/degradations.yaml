@@ -12,6 +12,9 @@ bi_x12: [{op: bicubic, scale: 12}]
 # Two conventions are called BD x4. Networks trained on one lose several dB on the other.
 bd_x4: [{op: gaussian, sigma: 1.6, scale: 4, convention: basicvsr}]
 bd_duf_x4: [{op: gaussian, sigma: 1.6, scale: 4, convention: duf}]
+# Less and more blur than bd_x4, for a curve.
+bd08_x4: [{op: gaussian, sigma: 0.8, scale: 4, convention: basicvsr}]
+bd24_x4: [{op: gaussian, sigma: 2.4, scale: 4, convention: basicvsr}]
 aniso_x4:
   - &aniso {op: anisotropic, sigma_x: {low: 0.2, high: 5}, sigma_y: {low: 0.2, high: 5}, theta: {low: -3.141593, high: 3.141593}, size: 21, scale: 4}
 aniso_x4_t2:                    # space-time: keeps every second frame; `_mean` averages it with its two neighbours

@@ -18,7 +18,7 @@ MINE = """
 from torch import nn
 from torch.nn import functional as F
 
-from models import Network, register
+from vsr.models import Network, register
 
 
 @register("mine")

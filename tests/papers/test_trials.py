@@ -17,6 +17,7 @@ from models.diffusion.star import star_release
 from pipelines import params
 from pipelines.clips.datasets import locations
 from pipelines.clips.datasets.registry import DATASETS
+from pipelines.params.comparisons.table import table
 from pipelines.support.disk import digests
 from pipelines.workspace import studies
 from tests.papers import archives
@@ -24,6 +25,7 @@ from tests.papers.publishers import Publishers
 from tests.support import choices
 from tests.support.networks import tiny_pipelines, tiny_star
 from tests.support.project import Project
+from tests.support.shots import film, shot
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3 * 3600)]
 
@@ -55,7 +57,6 @@ def with_tiny_sdatc(tree, publishers, root):
 
 
 def with_tiny_star(tree, publishers, root):
-    archives.unpack_openvid(root.with_name("OpenVid-1M"), publishers.size)
     tiny_star.save_parts(folder := root.with_name("svd"))
     for source in star_release.SOURCES.values():
         publishers.publish_pipeline(source.location, folder)
@@ -68,7 +69,8 @@ def with_tiny_star(tree, publishers, root):
     venhancer = {key: value for key, value in state.items() if not star_release.is_gate(key)}
     venhancer["VideoControlNet.scale_cond.0.weight"] = torch.zeros(1)
     (root / "weights").mkdir()
-    for entry in start, tree["baselines"]["star_light"], tree["baselines"]["star_heavy"]:
+    baselines = [each for each in tree.get("baselines", {}).values() if each["method"] == "star"]
+    for entry in start, *baselines:
         torch.save({"state_dict": venhancer} if entry is start else state, root / entry["weights"])
         entry["sha256"] = digests.sha256(root / entry["weights"])
 
@@ -83,15 +85,16 @@ def publishers(study, tmp_path):
         server.shutdown()
 
 
-@pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE - {"rivals"}))
-def test_a_trial_reaches_the_report(study, publishers, tmp_path):
+@pytest.fixture
+def vsr(publishers, tmp_path):
+    """Runs the installed command in the workspace `study`, and returns what it printed."""
     root, log = tmp_path / "study", tmp_path / "log"
     environment = Project(root).environment | {"XDG_CACHE_HOME": str(tmp_path / "cache")}
     environment["PATH"] = f"{publishers.python.parent}{os.pathsep}{environment['PATH']}"
     environment["HF_ENDPOINT"] = f"http://127.0.0.1:{publishers.server_port}"
     environment.pop("PYTHONPATH", None)
 
-    def vsr(*words, cwd=root):
+    def run(*words, cwd=root):
         with log.open("w") as out:
             ended = subprocess.run(
                 ["vsr", *words], cwd=cwd, env=environment, stdout=out, stderr=out
@@ -99,6 +102,37 @@ def test_a_trial_reaches_the_report(study, publishers, tmp_path):
         assert not ended.returncode, log.read_text()
         return log.read_text()
 
+    return run
+
+
+@pytest.mark.parametrize("study", ["comparison"])
+def test_a_trial_of_the_published_size_fills_the_table(study, publishers, vsr, tmp_path):
+    root = tmp_path / "study"
+    for number in range(3):
+        film(tmp_path / f"videos/{number}.mp4", shot(number))
+    vsr("init", root.name, "--footage", "videos", "--size", "published", cwd=tmp_path)
+    tree = choices.shipped(root)
+    tree["corpora"]["footage"]["excerpts"] |= {"frames": archives.FRAMES, "per_video": 1}
+    comparison = tree["comparisons"]["papers"]
+    comparison["degradations"] = ["crf25_x4", "bi_x4_t2"]
+    comparison["training"] |= {"batch": 1, "crop": 16, "clip_length": 5}
+    parts = table().parts
+    tree["starts"] = {
+        name: parts[name] | {"corpus": "footage"} for name in ("stable_diffusion", "venhancer")
+    }
+    with_tiny_sdatc(tree, publishers, root)
+    with_tiny_star(tree, publishers, root)
+    choices.put(root, tree)
+    for name in "sam_vit_h", "raft_large", "spynet_sintel":
+        publishers.publish_weights(name)
+    said = vsr("repro", "--trial", "-j", "2")
+    assert "[report] done" in said and "The trial passed" in said
+    assert "not applicable" not in said and len(re.findall(r"\[score@.*\] done", said)) == 22
+
+
+@pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE - {"rivals"}))
+def test_a_trial_reaches_the_report(study, publishers, vsr, tmp_path):
+    root = tmp_path / "study"
     assert "--trial" in vsr("init", root.name, "--study", study, cwd=tmp_path)
     tree = choices.shipped(root)
     shrink_batches(tree)
@@ -106,6 +140,8 @@ def test_a_trial_reaches_the_report(study, publishers, tmp_path):
         archives.unpack_rdg(tmp_path / "RDG", publishers.size)
     elif substitute := {"sdatc": with_tiny_sdatc, "star": with_tiny_star}.get(study):
         substitute(tree, publishers, root)
+    if study == "star":
+        archives.unpack_openvid(tmp_path / "OpenVid-1M", publishers.size)
     choices.put(root, tree)
     entries = [entry for key in ("baselines", "starts", "priors") for entry in tree[key].values()]
     named = {entry["weights"] for entry in entries if "/" not in entry.get("weights", "/")}

@@ -10,12 +10,14 @@ import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
+from itertools import groupby
 from pathlib import Path
 from types import TracebackType
 
 import numpy as np
 import pyarrow as pa
 
+from pipelines.clips.storage import sharding
 from pipelines.clips.storage.spans import MAGIC_BYTES, Span, whole_shard
 from pipelines.clips.storage.store_format import (
     READ_OPTIONS,
@@ -301,27 +303,21 @@ def _shape(shape: tuple[int, ...]) -> pa.Array:
 def _shards(
     folder: Path, names: Iterable[str], reused: Mapping[str, Span]
 ) -> Iterator[list[tuple[Clip, Path | Span]]]:
-    """Group finished clips and their files into shards of at most `SHARD_BYTES`.
+    """Group finished clips and their files into shards; see `sharding.divide`.
 
-    A larger clip gets a shard of its own. A change of schema also starts a new shard, since an
-    Arrow file has only one.
+    A change of schema also starts a new shard, since an Arrow file has only one.
     """
-    shard: list[tuple[Clip, Path | Span]] = []
-    size, shard_schema = 0, None
+    parts: list[tuple[Clip, Path | Span]] = []
     for name in names:
         clip = reused[name].clip if name in reused else finished(folder, name)
         if clip is None:
             raise VSRError(f"clip {name!r} is not finished in {folder}: run the stage again.")
-        path = reused.get(name) or part_path(folder, name)
-        clip_size = path.size if isinstance(path, Span) else path.stat().st_size
-        schema = _schema(path)
-        if shard and (size + clip_size > SHARD_BYTES or schema != shard_schema):
-            yield shard
-            shard, size = [], 0
-        shard.append((clip, path))
-        size, shard_schema = size + clip_size, schema
-    if shard:
-        yield shard
+        parts.append((clip, reused.get(name) or part_path(folder, name)))
+    for _, of_schema in groupby(parts, lambda part: _schema(part[1])):
+        alike = list(of_schema)
+        sizes = [path.size if isinstance(path, Span) else path.stat().st_size for _, path in alike]
+        for shard in sharding.divide([clip.name for clip, _ in alike], sizes, SHARD_BYTES):
+            yield alike[shard.start : shard.stop]
 
 
 def _schema(path: Path | Span) -> pa.Schema:

@@ -310,7 +310,7 @@ def test_the_longest_clips_start_first_and_the_bytes_are_the_same_whoever_writes
     capsys: pytest.CaptureFixture[str],
     reached: bool,
 ) -> None:
-    lengths = {f"clip{seed}": frames for seed, frames in enumerate([2, 4, 3, 4, 12])}
+    lengths = {f"take{seed}": frames for seed, frames in enumerate([2, 4, 3, 4, 12])}
     jobs: dict[str, Any] = {
         clip: {"seed": seed, "frames": lengths[clip]} for seed, clip in enumerate(lengths)
     }

@@ -77,6 +77,10 @@ def export(
     ],
     destination: Destination,
     clip: Annotated[list[str] | None, typer.Option(help="Only this clip; may be repeated.")] = None,
+    split: Annotated[
+        list[str] | None,
+        typer.Option(help="Only the clips of this split, such as test; may be repeated."),
+    ] = None,
     video: Annotated[
         bool,
         typer.Option("--video", help="Write <clip>.mp4; for a compressed LR clip, its own stream."),
@@ -91,7 +95,10 @@ def export(
     """Write the frames, masks or flow of a store as ordinary files.
 
     Frames become PNG images or videos, masks PNG images, and flow Middlebury .flo files.
+    Excerpts are listed with their splits in splits.csv.
     """
     from pipelines.tools.exporting.clips_command import export_clips
 
-    export_clips(store, destination, clip or (), video=video, lossless=lossless, npy=npy)
+    export_clips(
+        store, destination, clip or (), split or (), video=video, lossless=lossless, npy=npy
+    )

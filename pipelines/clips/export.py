@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import re
 import urllib.parse
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -17,12 +18,17 @@ from pipelines.clips.store import Store
 from pipelines.clips.video.images import write_png
 from pipelines.support.disk.atomic import atomic_folder, shorten
 from pipelines.support.errors import VSRError, unknown
+from pipelines.support.excerpt_names import video_and_frame
 
 Frames = Iterable[np.ndarray]
 VideoWriter = Callable[[Frames, Path], None]
 """Writes the video of one clip, given its frames and the path of the new file."""
 
+SPLITS = "splits.csv"
+"""The table of the split of each exported excerpt."""
+
 _RGB = "rgb"
+_UNSAFE = re.compile(r'[\x00-\x1f/\\:*?"<>|%]|^\.|=(?=[0-9A-F]{2})')
 
 
 def export(
@@ -39,7 +45,8 @@ def export(
     """Write clips of a store as `<out>/<clip>/<frame>.png` or `<out>/<clip>.mp4`.
 
     Each column of a prior gets a folder `<out>/<clip>/<column>`; see `_write_array` for its files.
-    The folder `out` appears only when it is complete.
+    Excerpts are listed with their splits in `<out>/splits.csv`. The folder `out` appears only
+    when it is complete.
 
     Args:
         store: the store to read.
@@ -70,6 +77,8 @@ def export(
         raise VSRError(f"{out} already exists: choose another name.")
     try:
         with atomic_folder(out, is_new=True) as folder:
+            if clips and all(video_and_frame(clip)[0] != clip for clip in clips):
+                _write_splits(store, clips, folder / SPLITS)
             for clip in clips:
                 if not as_video:
                     _write_columns(store, clip, folder / exported_name(clip), counted, npy)
@@ -89,9 +98,27 @@ def export(
 
 
 def exported_name(clip: str) -> str:
-    """Escape a clip name into a file name that is not hidden and cannot leave its folder."""
-    name = re.sub(r"[^\w ().~-]", lambda match: urllib.parse.quote(match[0], safe=""), clip)
-    return shorten("%2E" + name[1:] if name.startswith(".") else name, clip)
+    """A clip's name as a file name that is not hidden and cannot leave its folder.
+
+    A character that a file system forbids becomes `=` and its hexadecimal code, as in `a=2Fb`. So
+    does `%`, which ffmpeg would take for the start of a pattern.
+    """
+    name = _UNSAFE.sub(lambda match: f"={ord(match[0]):02X}", clip)
+    return shorten(name, clip)
+
+
+def exported_names(clip: str) -> list[str]:
+    """The names that a user's exported files of a clip can have. Up to 0.10, they were URL-quoted."""
+    quoted = re.sub(r"[^\w ().~-]", lambda match: urllib.parse.quote(match[0], safe=""), clip)
+    return [exported_name(clip), shorten(re.sub(r"^\.", "%2E", quoted), clip)]
+
+
+def _write_splits(store: Store, clips: Sequence[str], path: Path) -> None:
+    """Write a table of the split of each exported clip."""
+    with path.open("w", encoding="utf-8", newline="") as file:
+        table = csv.writer(file, lineterminator="\n")
+        table.writerow(["clip", "split"])
+        table.writerows([exported_name(name), store.clips[name].attributes.split] for name in clips)
 
 
 def _write_columns(

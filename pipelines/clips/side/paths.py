@@ -20,7 +20,7 @@ from pipelines.clips.corpora.source_clips import (
     listed,
     numbering_fault,
 )
-from pipelines.clips.export import exported_name
+from pipelines.clips.export import exported_names
 from pipelines.clips.places import Entries, Place, natural
 from pipelines.support.errors import VSRError
 
@@ -189,7 +189,7 @@ def _spellings(clip: SourceClip) -> list[str]:
     parts = path.parts if is_folder or not path.parts else path.with_suffix("").parts
     runs = [parts[start:stop] for start, stop in combinations(range(len(parts) + 1), 2)]
     runs.sort(key=len, reverse=True)
-    return list(dict.fromkeys([clip.name, exported_name(clip.name), *map("/".join, runs)]))
+    return list(dict.fromkeys([clip.name, *exported_names(clip.name), *map("/".join, runs)]))
 
 
 def _pair(

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from pipelines.clips import matching, media
 from pipelines.clips.corpora.source_clips import listed
-from pipelines.clips.export import exported_name
+from pipelines.clips.export import exported_names
 from pipelines.clips.media import Footage, Reading
 from pipelines.clips.store import Clip
 from pipelines.params import External
@@ -90,10 +90,21 @@ class Results:
         failures: dict[str, str] = {}
         clips = open_clips(folder, failures, options)
         present = clips.keys() | failures.keys()
-        sought = {name: name if name in present else exported_name(name) for name in self._corpus}
+        sought = {name: _spelling(name, present) for name in self._corpus}
         matches = matching.by_name(present, sought.values())
         return _Listing(
             clips,
             failures,
             {name: matches[sought[name]] for name in self._tested if sought[name] in matches},
         )
+
+
+def _spelling(clip: str, present: Collection[str]) -> str:
+    """The name under which to look for a clip: its own, or one that `vsr export` gave its file.
+
+    A tool may have added to that name, as in `walk_x4`.
+    """
+    if clip in present:
+        return clip
+    today, earlier = exported_names(clip)
+    return earlier if earlier != today and any(earlier in name for name in present) else today

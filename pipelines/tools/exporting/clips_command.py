@@ -18,6 +18,7 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.support import layout
 from pipelines.support.checkout import CELLS
 from pipelines.support.console.progress import Progress
+from pipelines.support.errors import unknown
 
 log = logging.getLogger(__name__)
 
@@ -35,17 +36,25 @@ class _Origin:
 
 
 def export_clips(
-    path: Path, destination: Path, clips: Sequence[str], *, video: bool, lossless: bool, npy: bool
+    path: Path,
+    destination: Path,
+    clips: Sequence[str],
+    splits: Sequence[str],
+    *,
+    video: bool,
+    lossless: bool,
+    npy: bool,
 ) -> None:
     """Export the `clips` of the store at `path`, or all of them; see `clips.export.export`.
 
-    With `video`, a clip that a codec has degraded is written as that codec's own stream.
+    If `splits` are given, only their clips are exported. With `video`, a clip that a codec has degraded is
+    written as that codec's own stream.
 
     Raises:
-        VSRError: see `export` and `own_streams.write`.
+        VSRError: see `_chosen`, `export` and `own_streams.write`.
     """
     store = Store(path)
-    names = list(dict.fromkeys(clips or store.clips))
+    names = _chosen(store, clips, splits)
     origin = _origin_of(path)
     writers = _stream_writers(store, names, origin) if video and not lossless else {}
     with Progress("export", len(names)) as progress:
@@ -55,14 +64,33 @@ def export_clips(
             progress.clip()
 
         export(store, names, destination, video, counted, lossless, npy=npy, writers=writers)
-    splits = Counter(store.clips[name].attributes.split for name in names)
-    of_splits = ", ".join(f"{count} {split}" for split, count in sorted(splits.items()))
+    counts = Counter(store.clips[name].attributes.split for name in names)
+    of_splits = ", ".join(f"{count} {split}" for split, count in sorted(counts.items()))
     line = f"wrote {len(names)} clip{'s' * (len(names) != 1)} to {destination}"
     log.info(f"{line} ({of_splits})." if names else f"{line}.")
     if writers:
         log.info(f"not compressed again, but written as their own streams: {len(writers)}.")
-    if origin and store.clips and not clips:
+    if origin and store.clips and not (clips or splits):
         _say_absent_splits(store, origin)
+
+
+def _chosen(store: Store, clips: Sequence[str], splits: Sequence[str]) -> list[str]:
+    """The names of the `clips`, or of all clips, that are in one of the `splits`, if any are given.
+
+    Raises:
+        VSRError: the store has no such split, or one of the `clips` is in another.
+    """
+    if not splits:
+        return list(dict.fromkeys(clips or store.clips))
+    present = sorted({clip.attributes.split for clip in store.clips.values()})
+    for split in splits:
+        if split not in present:
+            raise unknown(f"split of {store.path}", split, present)
+    of_splits = [name for name, clip in store.clips.items() if clip.attributes.split in splits]
+    for name in clips:
+        if name not in of_splits:
+            raise unknown(f"{' or '.join(splits)} clip of {store.path}", name, of_splits)
+    return list(dict.fromkeys(clips or of_splits))
 
 
 def _origin_of(store: Path) -> _Origin | None:

@@ -6,6 +6,7 @@ from itertools import pairwise
 import av
 import cv2
 import numpy as np
+import pandas as pd
 import pytest
 from PIL import Image
 
@@ -15,6 +16,7 @@ from pipelines.clips.video.frames import SWSCALE
 from pipelines.degradations import recipes
 from pipelines.priors import flows
 from pipelines.runtime.dvc import lockfile
+from tests.support import front_door
 from tests.support.front_door import error, moving, run_ffmpeg, stored
 
 
@@ -113,3 +115,25 @@ def test_the_written_splits_are_named_with_the_way_to_the_others(vsr, tmp_path):
     said = vsr("export", store.path, tmp_path / "out").err
     assert "wrote 1 clip to" in said and "(1 test)" in said
     assert "no train clips" in said and 'add "degrade@own-bi_x4" to `targets`' in said
+
+
+def test_excerpts_have_names_for_ffmpegs_patterns_and_their_splits(vsr, tmp_path):
+    splits = {"100% fun@000010": "train", "Tom & Jerry's@000000": "train", "cat@000005": "test"}
+    frames = [{"rgb": frame} for frame in moving(2)]
+    path = front_door.store(
+        tmp_path / "hr", {name: (split, frames) for name, split in splits.items()}
+    ).path
+    assert vsr("export", path, tmp_path / "all").code == 0
+    listed = pd.read_csv(tmp_path / "all/splits.csv", index_col="clip")["split"].to_dict()
+    assert listed == {name.replace("%", "=25"): split for name, split in splits.items()}
+    for name in listed:
+        run_ffmpeg("-i", tmp_path / "all" / name / "%08d.png", "-f", "null", "-")
+    assert vsr("export", path, tmp_path / "test", "--split", "test").code == 0
+    assert sorted(file.name for file in (tmp_path / "test").iterdir()) == [
+        "cat@000005",
+        "splits.csv",
+    ]
+    assert "did you mean 'test'" in error(vsr("export", path, tmp_path / "no", "--split", "tset"))
+    assert "train clip" in error(
+        vsr("export", path, tmp_path / "no", "--split", "train", "--clip", "cat@000005")
+    )

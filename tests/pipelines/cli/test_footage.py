@@ -430,7 +430,7 @@ def test_export_gives_the_pixels_of_the_store(vsr: Vsr, tmp_path: Path) -> None:
     }
     store = stored(tmp_path / "store", clips)
     assert vsr("export", store, tmp_path / "out").code == 0
-    folders = ["plain", "a%2Fb%3B %24(touch x)", "%2E.", "%2Ehidden"]  # none is elsewhere or hidden
+    folders = ["plain", "a=2Fb; $(touch x)", "=2E.", "=2Ehidden"]  # none is elsewhere or hidden
     assert {path.name for path in (tmp_path / "out").iterdir()} == set(folders)
     for folder, frames in zip(folders, clips.values(), strict=True):
         assert all(
@@ -440,7 +440,7 @@ def test_export_gives_the_pixels_of_the_store(vsr: Vsr, tmp_path: Path) -> None:
         vsr("export", store, tmp_path / "films", "--video", "--clip", "plain", "--clip", "..").code
         == 0
     )
-    assert tree(tmp_path / "films") == {"plain.mp4", "%2E..mp4"}
+    assert tree(tmp_path / "films") == {"plain.mp4", "=2E..mp4"}
     assert video.probe(tmp_path / "films/plain.mp4").fps == Fraction(24000, 1001)
     for ours, theirs in zip(
         video.decode(tmp_path / "films/plain.mp4"), clips["plain"], strict=True

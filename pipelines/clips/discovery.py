@@ -124,6 +124,17 @@ def is_video(name: str) -> bool:
     return PurePosixPath(name).suffix.lower() in video.READABLE
 
 
+def _videos_among(files: Sequence[str]) -> list[str]:
+    """The videos among a folder's files. Of `a.h264` and its copy `a.mp4`, only the copy counts."""
+    videos = {name: splitext(name) for name in files if is_video(name)}
+    common = {stem for stem, suffix in videos.values() if suffix.lower() not in video.UNCOMMON}
+    taken = []
+    for name, (stem, suffix) in videos.items():
+        if suffix.lower() not in video.UNCOMMON or stem not in common:
+            taken.append(name)
+    return taken
+
+
 class _Search:
     """The state of one recursive search for clips; see `find` for the arguments."""
 
@@ -177,9 +188,7 @@ class _Search:
         files = [name for name in entries.files if not self._side_paths.is_file(place, name)]
         entries = self._not_excluded(replace(entries, files=files), path)
         frames = frame_names(entries.files)[0] if self._kind != "videos" else ()
-        video_names = (
-            [name for name in entries.files if is_video(name)] if self._kind != "frames" else []
-        )
+        video_names = _videos_among(entries.files) if self._kind != "frames" else []
         folders = entries.folders
         if path and is_sequence(frames):
             video_names, folders = [], []

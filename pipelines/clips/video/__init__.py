@@ -21,6 +21,7 @@ for it; nothing is dropped silently.
 
 from pipelines.clips.video.decoding import (
     READABLE,
+    UNCOMMON,
     check_pixels,
     colour_notes,
     conversion,
@@ -46,6 +47,7 @@ from pipelines.clips.video.vmaf import VMAF_SMALLEST, Vmaf
 __all__ = [
     "CODECS",
     "READABLE",
+    "UNCOMMON",
     "VMAF_SMALLEST",
     "WRITABLE",
     "Coding",

@@ -31,7 +31,13 @@ GIVEN_MATRICES = {"bt601": "smpte170m", "bt709": "bt709", "bt2020": "bt2020nc"}
 GIVEN_RANGES = {"limited": "tv", "full": "pc"}
 """ffmpeg's names of the colour matrices and ranges that users can give."""
 
-READABLE = frozenset(
+UNCOMMON = frozenset(
+    {".264", ".265", ".3gpp", ".dav", ".h264", ".h265", ".hevc", ".ivf", ".m1v", ".mj2", ".mod",
+     ".mpv", ".obu", ".qt", ".tod", ".vro", ".wtv"}
+)  # fmt: skip
+"""Suffixes of bare streams and of recorders' own formats, which are often kept beside a copy."""
+
+READABLE = UNCOMMON | frozenset(
     {".3g2", ".3gp", ".asf", ".avi", ".divx", ".dv", ".f4v", ".flv", ".gif", ".m2t", ".m2ts",
      ".m2v", ".m4v", ".mjpeg", ".mjpg", ".mkv", ".mov", ".mp4", ".mpe", ".mpeg", ".mpg", ".mts",
      ".mxf", ".nut", ".ogm", ".ogv", ".rm", ".rmvb", ".ts", ".vob", ".webm", ".wmv", ".y4m", ".yuv"}
@@ -84,7 +90,12 @@ def rgb_converter(info: VideoInfo, alpha: bool = False) -> Callable[[av.VideoFra
 
 def siting_of(info: VideoInfo) -> str:
     """The position of a video's chroma samples: its tag, or else what is usual for its codec."""
-    return info.siting or ("center" if info.codec in _CENTRED else "left")
+    return info.siting or usual_siting(info.codec)
+
+
+def usual_siting(codec: str) -> str:
+    """The position of the chroma samples in an untagged video of a codec."""
+    return "center" if codec in _CENTRED else "left"
 
 
 def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:

@@ -127,11 +127,11 @@ class VideoReader:
         if self._is_cut_short():
             self._stack.close()
             raise damaged(self.path, _CUT_SHORT)
-        videos = [stream for stream in self.container.streams.video if not _is_cover(stream)]
-        if not videos:
+        self.tracks = [stream for stream in self.container.streams.video if not _is_cover(stream)]
+        if not self.tracks:
             self._stack.close()
             raise VSRError(f"{self.path} has no video stream: give a video file.")
-        self.stream = max(videos, key=_track_rank)
+        self.stream = max(self.tracks, key=_track_rank)
         if self.stream.codec_context is None:
             self._stack.close()
             raise VSRError(
@@ -330,8 +330,7 @@ class VideoReader:
         )
         covers = tuple(index for index, stream in enumerate(streams.video) if _is_cover(stream))
         others = set(within)
-        videos = [stream for stream in streams.video if not _is_cover(stream)]
-        for number, video in enumerate(videos, start=1):
+        for number, video in enumerate(self.tracks, start=1):
             if video.index != self.stream.index:
                 others.add(f"video track {number}")
         for number, stream in enumerate(streams.data, start=1):

@@ -55,9 +55,17 @@ def _is_wrong(
     stage: StageName, entry: Entry, root: Path, loaded: Params, release: str | None
 ) -> bool:
     output = root / next(iter(hashes(entry, "outs")), "")
-    if stage.kind in ("ingest", "given") and stage.key in loaded.corpora:
-        folder = root / HR.at(stage.key) if stage.kind == "ingest" else output
+    if stage.kind in ("split", "ingest", "given") and stage.key in loaded.corpora:
+        from pipelines.tools.migration import misread_videos  # it imports OpenCV
+
         corpus = loaded.corpora[stage.key]
+        if misread_videos.has_other_videos(corpus, stage.kind, root):
+            return True
+        if stage.kind == "split":
+            return False
+        folder = root / HR.at(stage.key) if stage.kind == "ingest" else output
+        if misread_videos.has_other_colours(folder, corpus, stage.kind, root):
+            return True
         if stage.kind == "ingest" and _is_refused_today(folder, corpus, root):
             return True
         if stage.kind == "given" and _is_misaligned(folder, corpus):

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from skimage.metrics import peak_signal_noise_ratio as psnr
 
-from pipelines.clips import video
+from pipelines.clips import media, video
 from pipelines.clips.video import display
 from pipelines.support.errors import VSRError
 from tests.support import films
@@ -111,3 +111,11 @@ def test_an_overstated_length_of_the_packets_is_no_damage(tmp_path):
 def test_a_date_out_of_range_is_ignored(tmp_path):
     path = film(tmp_path / "a.nut", FILMED, "-metadata", "creation_time=0001-01-01T00:00:00+01:00")
     assert "creation_time" not in dict(video.probe(path).extras.tags)
+
+
+def test_a_bare_stream_is_a_clip_unless_it_has_a_copy(tmp_path):
+    for name in "a.h264", "b.h264", "b.mp4":
+        film(tmp_path / name, FILMED)
+    clips = media.open_source(tmp_path)
+    assert {name: clip.path.name for name, clip in clips.items()} == {"a": "a.h264", "b": "b.mp4"}
+    assert psnr(FILMED, np.stack(list(clips["a"].frames()))) > 30

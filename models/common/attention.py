@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from models.native.attending import HEADS, MAX_KEYS, FewKeys
+from models.native.attending import MAX_HEAD, MAX_KEYS, FewKeys
 from models.native.routine import in_float32
 
 MAX_SEQUENCES = 2**16 - 1
@@ -27,7 +27,7 @@ def attention(query: Tensor, key: Tensor, value: Tensor, bias: Tensor | None = N
         bias: (1, ..., T, S), added to the logits of all sequences. It must leave every query a key.
     """
     on_cpu = in_float32(query, key, value)
-    has_few_keys = key.shape[-2] <= MAX_KEYS and query.shape[-1] in HEADS
+    has_few_keys = key.shape[-2] <= MAX_KEYS and query.shape[-1] <= MAX_HEAD
     if on_cpu and has_few_keys and bias is None and query.dim() == 4:
         return _to_few_keys(query, key, value)
     attend: Callable[..., Tensor] = F.scaled_dot_product_attention

@@ -16,7 +16,7 @@ from models.common.blocks import LEAK, concatenate, full_precision
 from models.common.near_base import OwnInitialisation
 from models.common.zero_init import zero_init
 from models.native import sampling
-from models.native.routine import channels_last
+from models.native.routine import channels_last, supported
 
 TAPS = 9
 """Taps of a 3x3 kernel."""
@@ -79,6 +79,8 @@ class ModulatedDeformConv(nn.Module, OwnInitialisation):
             convolve = by_operator
         elif sampling.fits(*tensors, groups=self.groups):
             convolve = by_gather
+        elif supported(*tensors) and x.shape[1] > self.groups * sampling.LANES // 2:
+            convolve = by_padded_gather
         else:
             convolve = by_grid
         with full_precision(x.device):
@@ -112,6 +114,19 @@ def by_gather(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Ten
             dim=1,
         )
     return out.permute(0, 3, 1, 2)
+
+
+def by_padded_gather(
+    x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tensor
+) -> Tensor:
+    """Compute `by_gather` for groups of any size, which zeros fill up to whole vectors."""
+    groups = mask.shape[1] // TAPS
+
+    def padded(features: Tensor) -> Tensor:
+        grouped = features.movedim(1, -1).unflatten(-1, (groups, -1))
+        return F.pad(grouped, (0, -grouped.shape[-1] % sampling.LANES)).flatten(-2).movedim(-1, 1)
+
+    return by_gather(padded(x), offset, mask, padded(weight), bias)
 
 
 def by_grid(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tensor) -> Tensor:

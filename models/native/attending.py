@@ -6,6 +6,7 @@ tiny products. Here a vector holds the channels of several heads, and each lane 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
 import torch
@@ -15,9 +16,8 @@ from torch.autograd.function import once_differentiable
 from models.native.code import Array, Code, Value, Variable
 from models.native.routine import LANES, Context, Routine
 
-MAX_KEYS = 8
-HEADS = (1, 2, 4, 8, 16, 32, 64)
-"""The numbers of channels that a head may have."""
+MAX_KEYS, MAX_HEAD = 8, 64
+"""The most keys, and the most channels of a head."""
 
 
 class FewKeys(torch.autograd.Function):
@@ -87,23 +87,26 @@ def _attend_backward(
 def _queries(code: Code, query: Array, head: int) -> Iterator[tuple[Value, Value, _Heads]]:
     """A loop over the sequences, which threads share, and their tokens and channels."""
     sequences, tokens, channels = query.shape
+    together = LANES if LANES % head == 0 else head
     for sequence in code.jobs(sequences):
         for token in code.range(0, tokens):
-            for first in code.range(0, channels, max(head, LANES)):
-                yield sequence, token, _Heads(code, first, channels, head)
+            for first in code.range(0, channels, together):
+                end = (first + together).at_most(channels)
+                yield sequence, token, _Heads(code, first, end, head)
 
 
 class _Heads:
-    """The heads in the vector at the channel `first`, or the one head that begins there.
+    """The heads in the channels from `first` to `end`: several in one vector, or a single one.
 
     Attributes:
         parts: the first channel and the mask of each of their vectors.
     """
 
-    def __init__(self, code: Code, first: Value, channels: Value, head: int) -> None:
+    def __init__(self, code: Code, first: Value, end: Value, head: int) -> None:
         self._code, self._head = code, head
-        starts = [first + offset for offset in range(0, head, LANES)]
-        self.parts = [(start, code.first_lanes(channels - start)) for start in starts]
+        self._padded = 2 ** math.ceil(math.log2(head))
+        starts = [first + offset for offset in range(0, self._padded, LANES)]
+        self.parts = [(start, code.first_lanes(end - start)) for start in starts]
 
     def load(self, token: Array) -> list[Value]:
         return [(token + channel).vector(mask) for channel, mask in self.parts]
@@ -122,7 +125,7 @@ class _Heads:
         terms = [left * right for left, right in zip(self.load(one), self.load(other), strict=True)]
         while half := len(terms) // 2:
             terms = [low + high for low, high in zip(terms[:half], terms[half:], strict=True)]
-        total, distance = terms[0], min(self._head, LANES)
+        total, distance = terms[0], min(self._padded, LANES)
         while distance := distance // 2:
             total += total.exchanged(distance)
         return total

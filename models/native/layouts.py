@@ -10,7 +10,12 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.overrides import has_torch_function
 
-from models.native.normalising import MAX_VALUES, GroupNormalisation
+from models.native.normalising import (
+    MAX_CHANNELS,
+    MAX_VALUES,
+    GroupNormalisation,
+    LayerNormalisation,
+)
 from models.native.routine import in_float32, supported
 
 
@@ -18,6 +23,8 @@ def channels_last_version(layer: nn.Module) -> type[nn.Module] | None:
     """Return the class of this module that computes what `layer` does, if there is one."""
     if type(layer) is nn.GroupNorm and layer.affine and layer.bias is not None:
         return GroupNorm
+    if type(layer) is nn.LayerNorm and layer.elementwise_affine and layer.bias is not None:
+        return LayerNorm
     if type(layer) is nn.Conv1d and _is_along_first_axis(layer) and layer.kernel_size == (1,):
         return PointwiseConv1d
     if type(layer) is nn.Conv3d and _is_along_first_axis(layer):
@@ -67,6 +74,17 @@ class GroupNorm(nn.GroupNorm):
         pixels = last.flatten(1, -2)
         out = GroupNormalisation.apply(pixels, self.weight, self.bias, self.num_groups, self.eps)
         return out.view_as(last).movedim(-1, 1)
+
+
+class LayerNorm(nn.LayerNorm):
+    """Layer normalisation that uses native code for few channels in float32 on a CPU."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        fits = x.shape[-1:] == self.normalized_shape and x.shape[-1] <= MAX_CHANNELS
+        if not (fits and in_float32(x, self.weight)):
+            return super().forward(x)
+        pixels = x.contiguous().view(-1, x.shape[-1])
+        return LayerNormalisation.apply(pixels, self.weight, self.bias, self.eps).view(x.shape)
 
 
 class Dropout(nn.Dropout):

@@ -1,11 +1,14 @@
-"""Group normalisation of channels-last features, with gradients.
+"""Group and layer normalisation of channels-last features, with gradients.
 
-PyTorch's operator works group by group, and a group of a small network fills no vector.
+PyTorch's operators work group by group, or pixel by pixel, and are slow if these have few channels.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import math
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import reduce
+from operator import add, mul
 
 import torch
 from torch import Tensor
@@ -15,7 +18,13 @@ from models.native.code import Array, Code, Value, Variable
 from models.native.routine import LANES, Context, Routine
 
 MAX_VALUES = 2**20
-"""Of a sample. One thread takes it whole, and reads it three times."""
+"""Of a sample in a group normalisation. One thread takes it whole, and reads it three times."""
+
+MAX_CHANNELS = 32
+"""Of a layer normalisation. With more, PyTorch is as fast."""
+
+NARROW = 8
+"""Lanes for the channels of a pixel, whose sums then have the same order on every processor."""
 
 BLOCK = 64
 """Pixels that are summed first. One long sum in float32 would lose digits."""
@@ -38,17 +47,126 @@ class GroupNormalisation(torch.autograd.Function):
     def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor | None, ...]:
         x, weight, bias, moments = ctx.saved_tensors
         if torch.is_grad_enabled():  # meta-learning differentiates the gradients, too
-            inputs = [
-                each if each.requires_grad else each.detach().requires_grad_()
-                for each in (x, weight, bias)
-            ]
-            out = F.group_norm(inputs[0].mT.contiguous(), ctx.groups, inputs[1], inputs[2], ctx.eps)
-            return *torch.autograd.grad(out.mT, inputs, gradient, create_graph=True), None, None
+
+            def plain(x: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+                return F.group_norm(x.mT.contiguous(), ctx.groups, weight, bias, ctx.eps).mT
+
+            return *_differentiable(plain, (x, weight, bias), gradient), None, None
         of_x, sums = torch.empty_like(x), x.new_empty(len(x), 4, x.shape[2])
         features = gradient.contiguous(), x, weight.contiguous(), moments
         _normalise_backward(*features, of_x, sums, ctx.groups, ctx.eps)
         of_bias, of_weight, _, _ = sums.sum(0)
         return of_x, of_weight, of_bias, None, None
+
+
+class LayerNormalisation(torch.autograd.Function):
+    """`F.layer_norm` over the channels of contiguous, `supported` features (pixels, C).
+
+    C is at most `MAX_CHANNELS`.
+    """
+
+    @staticmethod
+    def forward(ctx: Context, x: Tensor, weight: Tensor, bias: Tensor, eps: float) -> Tensor:
+        out, ctx.eps = torch.empty_like(x), float(eps)
+        parameters = weight.contiguous(), bias.contiguous()
+        _normalise_pixels(x, *parameters, out, ctx.eps, lanes=NARROW, channels=len(weight))
+        ctx.save_for_backward(x, weight, bias)
+        return out
+
+    @staticmethod
+    def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor | None, ...]:
+        x, weight, bias = ctx.saved_tensors
+        if torch.is_grad_enabled():
+
+            def plain(x: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+                return F.layer_norm(x, weight.shape, weight, bias, ctx.eps)
+
+            return *_differentiable(plain, (x, weight, bias), gradient), None
+        of_x, sums = torch.empty_like(x), x.new_empty(math.ceil(len(x) / BLOCK), 2, len(weight))
+        arguments = gradient.contiguous(), x, weight.contiguous(), of_x, sums, ctx.eps
+        _normalise_pixels_backward(*arguments, lanes=NARROW, channels=len(weight))
+        of_weight, of_bias = sums.sum(0)
+        return of_x, of_weight, of_bias, None
+
+
+def _differentiable(
+    function: Callable[..., Tensor], inputs: Sequence[Tensor], gradient: Tensor
+) -> tuple[Tensor, ...]:
+    """The gradients of a function's inputs by PyTorch's operators, with their own history."""
+    inputs = [each if each.requires_grad else each.detach().requires_grad_() for each in inputs]
+    return torch.autograd.grad(function(*inputs), inputs, gradient, create_graph=True)
+
+
+@Routine
+def _normalise_pixels(
+    code: Code, x: Array, weight: Array, bias: Array, out: Array, eps: Value, *, channels: int
+) -> None:
+    row = _Row(code, channels)
+    for block in code.jobs(x.shape[0].parts(BLOCK)):
+        for pixel in code.range(block * BLOCK, ((block + 1) * BLOCK).at_most(x.shape[0])):
+            normalised, _ = row.normalised(x[pixel], eps)
+            terms = zip(row.load(bias), normalised, row.load(weight), strict=True)
+            row.store(out[pixel], [shift.add_product(*product) for shift, *product in terms])
+
+
+@Routine
+def _normalise_pixels_backward(
+    code: Code,
+    gradient: Array,
+    x: Array,
+    weight: Array,
+    of_x: Array,
+    sums: Array,
+    eps: Value,
+    *,
+    channels: int,
+) -> None:
+    """`sums` (blocks, 2, C) gets each block's gradients of the weight and the bias."""
+    row = _Row(code, channels)
+    for block in code.jobs(x.shape[0].parts(BLOCK)):
+        of_weight, of_bias = ([Variable(code.zeros) for _ in row.masks] for _ in range(2))
+        for pixel in code.range(block * BLOCK, ((block + 1) * BLOCK).at_most(x.shape[0])):
+            normalised, scale = row.normalised(x[pixel], eps)
+            errors = row.load(gradient[pixel])
+            for index, error in enumerate(errors):
+                of_weight[index].add_product(error, normalised[index])
+                of_bias[index].value += error
+            weighted = list(map(mul, errors, row.load(weight)))
+            mean, slope = row.mean(weighted), row.mean(map(mul, weighted, normalised))
+            pairs = zip(weighted, normalised, strict=True)
+            row.store(of_x[pixel], [(each - mean - value * slope) * scale for each, value in pairs])
+        for index, totals in enumerate((of_weight, of_bias)):
+            row.store(sums[block, index], [total.value for total in totals])
+
+
+class _Row:
+    """The channels of a pixel as a list of vectors, with zeros after the last channel."""
+
+    def __init__(self, code: Code, channels: int) -> None:
+        self._code, self._channels = code, channels
+        self.masks = {
+            first: code.first_lanes(code.integer(channels - first))
+            for first in range(0, channels, code.lanes)
+        }
+
+    def load(self, pixel: Array) -> list[Value]:
+        return [(pixel + first).vector(mask) for first, mask in self.masks.items()]
+
+    def store(self, pixel: Array, vectors: Sequence[Value]) -> None:
+        for (first, mask), vector in zip(self.masks.items(), vectors, strict=True):
+            (pixel + first).store(vector, mask)
+
+    def mean(self, vectors: Iterable[Value]) -> Value:
+        return reduce(add, vectors).sum() * (1 / self._channels)
+
+    def normalised(self, pixel: Array, eps: Value) -> tuple[list[Value], Value]:
+        """A pixel with the mean 0 and the variance 1, and the factor that gave it this variance."""
+        values = self.load(pixel)
+        mean = self.mean(values)
+        pairs = zip(self.masks.values(), values, strict=True)
+        centred = [self._code.zeros.unless(mask, value - mean) for mask, value in pairs]
+        scale = eps.like(1.0) / (self.mean(map(mul, centred, centred)) + eps).sqrt()
+        return [value * scale for value in centred], scale
 
 
 @Routine

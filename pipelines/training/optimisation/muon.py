@@ -49,15 +49,15 @@ class Muon(torch.optim.Optimizer):
             for parameter in group["params"]:
                 if parameter.grad is not None:
                     parameter.mul_(1 - group["lr"] * group["weight_decay"])
-                    parameter.sub_(
-                        self._direction(parameter, parameter.grad, *group["betas"]),
-                        alpha=group["lr"],
-                    )
+                    self._update(parameter, parameter.grad, group["lr"], *group["betas"])
 
-    def _direction(self, parameter: Tensor, gradient: Tensor, beta1: float, beta2: float) -> Tensor:
-        """Update a parameter's moments, and return its step before the learning rate is applied.
+    def _update(
+        self, parameter: Tensor, gradient: Tensor, rate: float, beta1: float, beta2: float
+    ) -> None:
+        """Update a parameter and its moments.
 
-        A matrix or kernel gets its orthogonalised momentum, and any other parameter Adam's step.
+        A matrix or kernel moves by its orthogonalised momentum, and any other parameter by Adam's
+        step. Factors are Python's numbers, because an operator costs as much as a small parameter.
         """
         state = self.state[parameter]
         if not state:
@@ -65,17 +65,18 @@ class Muon(torch.optim.Optimizer):
             state.update(
                 {name: torch.zeros_like(parameter) for name in moments}, step=torch.zeros(())
             )
-        state["step"] += 1
+        step = state["step"].item() + 1
+        state["step"].fill_(step)
         momentum = state["exp_avg"].lerp_(gradient, 1 - beta1)
         if parameter.dim() > 1:
             matrix = gradient.lerp(momentum, beta1).flatten(1)
-            return orthogonalise(matrix).reshape(parameter.shape) * (
-                _ADAM_RMS * max(matrix.shape) ** 0.5
-            )
-        variance = state["exp_avg_sq"].lerp_(gradient.square(), 1 - beta2) / (
-            1 - beta2 ** state["step"]
-        )
-        return momentum / (1 - beta1 ** state["step"]) / (variance.sqrt() + self._eps)
+            length = rate * _ADAM_RMS * max(matrix.shape) ** 0.5
+            parameter.sub_(orthogonalise(matrix).reshape(parameter.shape), alpha=length)
+        else:
+            deviation = state["exp_avg_sq"].lerp_(gradient.square(), 1 - beta2).sqrt()
+            correction = (1 - beta2**step) ** 0.5
+            length = rate * correction / (1 - beta1**step)
+            parameter.addcdiv_(momentum, deviation.add_(self._eps * correction), value=-length)
 
 
 def orthogonalise(matrix: Tensor) -> Tensor:
@@ -87,9 +88,9 @@ def orthogonalise(matrix: Tensor) -> Tensor:
     if len(matrix) > matrix.shape[1]:
         return orthogonalise(matrix.T).T
     linear, cubic, quintic = _QUINTIC
-    matrix = matrix / (matrix.norm() + 1e-12)
+    matrix = matrix / torch.linalg.vector_norm(matrix).clamp_min_(1e-12)
     for _ in range(_ITERATIONS):
-        gram = matrix @ matrix.T
+        gram = matrix.mm(matrix.t())
         polynomial = torch.addmm(gram, gram, gram, beta=cubic, alpha=quintic)
         matrix = torch.addmm(matrix, polynomial, matrix, beta=linear)
     return matrix

@@ -501,7 +501,8 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
         moving.pixel_shuffle(random(2, 27, 5, 7), 3),
     ]
     found += with_gradients(native(nn.GroupNorm(3, 21)), random(2, 21, 5, 37))
-    for head in 2, 32:
+    found += with_gradients(native(nn.LayerNorm(13)), random(70, 13))
+    for head in 2, 12, 32:
         tokens = (random(3, 3 * head, count).mT for count in (7, 5, 5))
         found += with_gradients(partial(attend, head=head), *tokens)
     filters = random(7, 4, 19), random(7, 3, 19), random(7, 3, 4), random(2, 1, 19)

@@ -7,7 +7,8 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
-from models.common import attention
+from models.common import attention, deform
+from models.diffusion.sdatc.prompts import ChannelNorm
 from models.diffusion.tiling import tiled
 from models.native.routine import supported
 from tests.models.common.test_native import assert_close, native, with_gradients
@@ -22,7 +23,8 @@ def seeded():
 
 @pytest.mark.parametrize(
     ("heads", "head", "queries", "keys"),
-    [(8, 2, 5, 5), (3, 1, 2, 8), (3, 4, 7, 1), (2, 16, 5, 5), (1, 64, 9, 3), (2, 6, 9, 9)],
+    [(8, 2, 5, 5), (3, 1, 2, 8), (3, 4, 7, 1), (2, 16, 5, 5), (1, 64, 9, 3), (2, 6, 9, 9)]
+    + [(3, 3, 2, 2), (2, 12, 5, 5), (2, 17, 5, 5)],
 )
 def test_attention_is_pytorchs(heads, head, queries, keys):
     inputs = [3 * torch.randn(4, heads, count, head) for count in (queries, keys, keys)]
@@ -53,6 +55,9 @@ def test_attention_with_a_bias_is_pytorchs_in_any_number_of_parts(monkeypatch):
         (nn.GroupNorm(8, 16), (2, 16, 9, 15)),
         (nn.GroupNorm(3, 21), (3, 21, 2, 3, 5)),
         (nn.GroupNorm(1, 3), (1, 3, 1, 2)),
+        (nn.LayerNorm(3), (2, 70, 3)),
+        (nn.LayerNorm(12), (5, 12)),
+        (ChannelNorm(24), (2, 24, 3, 5)),
         (nn.Conv1d(5, 7, 1), (3, 5, 4)),
         (nn.Conv2d(5, 7, 1), (3, 5, 4, 2)),
         (nn.Conv2d(5, 7, 3, padding=1), (4, 5, 9, 8)),
@@ -69,13 +74,21 @@ def test_a_layer_keeps_its_values_and_gradients(layer, shape):
     assert_close(with_gradients(fast, x), exact)
 
 
-def test_the_gradient_of_a_group_normalisation_has_a_gradient():
+@pytest.mark.parametrize("layer", [nn.GroupNorm(2, 6), nn.LayerNorm(4)], ids=str)
+def test_the_gradient_of_a_normalisation_has_a_gradient(layer):
     def slope(layer):
         return lambda x: torch.autograd.grad(layer(x).sin().sum(), x, create_graph=True)[0]
 
-    layer, x = nn.GroupNorm(2, 6), torch.randn(2, 6, 3, 4)
+    x = torch.randn(2, 6, 3, 4)
     found = with_gradients(slope(native(layer)), x)
     assert_close(found, with_gradients(slope(layer.double()), x.double()))
+
+
+def test_deformable_groups_that_fill_no_whole_vectors():
+    given = [torch.randn(2, count, 5, 6) for count in (24, 36, 18)]
+    given += torch.randn(3, 24, 3, 3), torch.randn(3)
+    exact = with_gradients(deform.by_operator, *(each.double() for each in given))
+    assert_close(with_gradients(deform.by_padded_gather, *given), exact)
 
 
 @torch.inference_mode()

@@ -84,6 +84,7 @@ def as_defined(name: str) -> np.ndarray:
     with torch.inference_mode(), pytest.MonkeyPatch.context() as patch:
         patch.setattr(sampling, "fits", lambda *tensors, groups=1: False)
         patch.setattr(deform, "by_grid", deform.by_operator)
+        patch.setattr(deform, "by_padded_gather", deform.by_operator)
         return np.stack([to_frame(frame) for frame in made(seen).view(len(clip()), 3, 64, 96)])
 
 

@@ -188,7 +188,7 @@ class Excerpts(Strict):
     and under 0.35 once it is upscaled by 2. With 0, nothing is soft."""
     max_noise: float = _threshold(4)
     """The highest standard deviation of noise, in 8-bit levels."""
-    max_blockiness: float = _threshold(0.3)
+    max_blockiness: float = _threshold(0.25)
     """By what share the steps between a codec's blocks may exceed the other steps."""
     min_contrast: float = _threshold(3)
     """The least standard deviation of a frame's luma, in 8-bit levels. With 0, flat frames and

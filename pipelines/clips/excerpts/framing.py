@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 
 import numpy as np
+from scipy.ndimage import median_filter
 
 from pipelines.clips.excerpts import quality
 from pipelines.params import Excerpts
@@ -20,6 +21,9 @@ _JUDGED = 96
 """A picture with a shorter side has too few edges and blocks for its quality to be judged."""
 _STEP = 2**-0.25
 """The ratio of the sizes that are tried in turn."""
+_STEADY = 5
+_SCATTER = 1.15
+"""A sample's measures move by up to this factor towards the median of the `_STEADY` around it."""
 _MARGIN = 1.2
 """An excerpt that is downscaled for its quality gets this much more than `min_sharpness`."""
 
@@ -102,6 +106,9 @@ class Sizes:
 
 def sizes(measured: np.ndarray, own: int, settings: Excerpts, least: Limits) -> Sizes:
     """Judge a shot's samples (N, 3, LEVELS), whose picture has the shorter side `own`."""
+    # The type of a frame makes its measures vary a little. A jolt or a loss of focus changes more.
+    usual = median_filter(measured, _STEADY, mode="mirror", axes=0)
+    measured = usual.clip(measured / _SCATTER, measured * _SCATTER)
     full = min(own, settings.height or own)
     sides = [full]
     while sides[-1] > least.downscaled:

@@ -29,6 +29,8 @@ _ROUNDING = np.square(_DETAIL).sum() / 8
 """The energy of the detail that rounding to 8 bits adds."""
 _STRONG = 0.25
 """A tile is judged if its edges have this share of the energy of the fourth strongest's."""
+_MAX_RISE = 1.15
+"""If a level seems more than so many times sharper than the next, its detail is a codec's."""
 _QUIET = 0.15
 """This share of the tiles, those with the least fine detail, is taken to show only noise."""
 _KEPT_NOISE = 0.7
@@ -43,8 +45,7 @@ def measure(luma: np.ndarray) -> np.ndarray:
     """The `MEASURES` of a luma (H, W) uint8 at each level, (3, LEVELS).
 
     - *sharpness* is the amplitude of fine detail over that of the edges, where the picture has its
-      strongest edges. So a blurred background and a plain sky do not count. It is lowered if the
-      next level has much more.
+      strongest edges. So a blurred background and a plain sky do not count.
     - *noise* is the standard deviation of its grain, in 8-bit levels.
     - *blockiness* is by what share the steps across the edges of a codec's blocks exceed others.
     """
@@ -57,9 +58,7 @@ def measure(luma: np.ndarray) -> np.ndarray:
         even = luma[: 2 * height, : 2 * width]
         luma = cv2.resize(even, (width, height), interpolation=cv2.INTER_AREA)
     sharpness, grain, blockiness = np.array(rows).T
-    # Upscaling cuts the detail off at one size, which tells it from a subject with gentle edges.
-    coarser = np.append(sharpness[1:], 0).clip(sharpness + 1e-6)
-    found = np.array([sharpness * np.sqrt(sharpness / coarser), _noise(grain), blockiness])
+    found = np.array([_sharpness(sharpness), _noise(grain), blockiness])
     return np.pad(found, [(0, 0), (0, LEVELS - len(rows))], mode="edge")
 
 
@@ -71,6 +70,16 @@ def at_scale(measured: np.ndarray, scale: float) -> np.ndarray:
     level = float(np.clip(-np.log2(scale), 0, LEVELS - 1))
     weights = (1 - np.abs(np.arange(LEVELS) - level)).clip(0)
     return np.asarray(measured @ weights)
+
+
+def _sharpness(shares: np.ndarray) -> np.ndarray:
+    """The sharpness at each level, given its amplitude of fine detail over that of the edges."""
+    # Upscaling cuts the detail off at one size, which tells it from a subject with gentle edges.
+    coarser = np.append(shares[1:], 0).clip(shares + 1e-6)
+    sharpness = shares * np.sqrt(shares / coarser)
+    for level in reversed(range(len(shares) - 1)):
+        sharpness[level] = min(sharpness[level], _MAX_RISE * sharpness[level + 1])
+    return np.asarray(sharpness)
 
 
 def _noise(grain: np.ndarray) -> np.ndarray:

@@ -14,7 +14,7 @@ from itertools import pairwise
 
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
-from scipy.ndimage import maximum_filter, median_filter, percentile_filter
+from scipy.ndimage import maximum_filter, percentile_filter
 
 from pipelines.clips import cuts
 from pipelines.clips.excerpts import bars, framing, timing, transitions
@@ -161,9 +161,7 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
         if own < limits.picture or len(run) < length:
             labels[run.start : run.stop] = Label.SMALL if own < limits.picture else Label.SHORT
             continue
-        # One sample alone can be a keyframe, or be blurred by a jolt.
         measured = scalars["quality"][samples].astype(np.float32)
-        measured = median_filter(measured, 3, mode="mirror", axes=0)
         nearest = np.searchsorted((samples[1:] + samples[:-1]) / 2, firsts[run.start : run.stop])
         sizes = framing.sizes(measured, own, settings, limits)
         cropped = None if picture[2:] == size else picture

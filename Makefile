@@ -52,7 +52,7 @@ benchmark: $(READY)
 	@echo "These paths are in $(BENCHMARK); for MLflow, run vsr ui there."
 
 demo: $(READY)
-	$(BIN)/vsr repro --jobs 2 $(DEMO) $(addprefix --suite ,$(DEMO_SUITES))
+	VSR_OFFLINE=1 $(BIN)/vsr repro --jobs 2 $(DEMO) $(addprefix --suite ,$(DEMO_SUITES))
 	@echo
 	@echo "Next:    make ui opens the comparison in MLflow."
 	@echo "Priors:  this demo downloads nothing, so Felzenszwalb's masks stand in for SAM's and DIS's flow for RAFT's."

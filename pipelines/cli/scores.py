@@ -188,7 +188,7 @@ def compare(
     from rich.console import Console
 
     from pipelines import params
-    from pipelines.report.analysis import answer, statistics
+    from pipelines.report.analysis import answer, lineup
     from pipelines.report.analysis import compare as comparing
     from pipelines.report.render import rankings
     from pipelines.runtime.reuse import freshness
@@ -214,16 +214,7 @@ def compare(
         console = Console()
         pairs = [comparison.pair for comparison in comparisons]
         leading = comparisons[0].metrics[0].name
-        ranked = answer.answers(
-            pairs,
-            runs,
-            cells,
-            leading,
-            runs[0],
-            statistics.replicates(loaded),
-            loaded.margins,
-            params=loaded,
-        )
+        ranked = answer.answers(lineup.Lineup(loaded), pairs, runs, cells, leading, runs[0])
         if ranked:  # not for one run, or if all differ only in their seed
             console.print(rankings.terminal(ranked, console.width))
         for comparison in comparisons:

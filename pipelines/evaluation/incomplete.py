@@ -13,6 +13,7 @@ from pipelines.evaluation import protocols as registry
 from pipelines.evaluation.pair_scores import ClipResult
 from pipelines.evaluation.pictures import ClipPictures
 from pipelines.evaluation.score import Scorer, metrics_by_protocol
+from pipelines.params.methods import Sparsity
 
 
 def is_incomplete(restored: Store, hr: Store) -> bool:
@@ -44,7 +45,7 @@ class ScoreIncomplete:
         device: str,
         pictured: Collection[str],
         motions: Mapping[str, str] | None = None,
-        sparse: tuple[tuple[str, int], ...] = (),
+        sparse: tuple[tuple[str, Sparsity], ...] = (),
     ) -> None:
         self._motions = motions or {}
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)

@@ -29,6 +29,7 @@ from pipelines.evaluation.score import (
     score_clip,
     summarise,
 )
+from pipelines.params.methods import Sparsity
 from pipelines.support.errors import VSRError, unknown
 
 
@@ -77,7 +78,7 @@ class Score:
         filmed: whether to save a sample video along with the images.
         motions: the motion class of clips by name (`slow`, `medium` or `fast`), for clips whose HR
             store lacks it. Some protocols score only one class.
-        sparse: pairs (metric, n) for the metrics that score only every n-th frame.
+        sparse: pairs (metric, n) for the metrics that score only every n-th frame, or the middle one.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -94,7 +95,7 @@ class Score:
         pictured: Collection[str] | None = None,
         filmed: bool = True,
         motions: Mapping[str, str] | None = None,
-        sparse: tuple[tuple[str, int], ...] = (),
+        sparse: tuple[tuple[str, Sparsity], ...] = (),
     ) -> None:
         self._motions = motions or {}
         self._protocols = [replace(registry.get(name), sparse=sparse) for name in protocols]

@@ -16,6 +16,7 @@ import numpy as np
 from pipelines.evaluation import metrics
 from pipelines.evaluation.metrics import luma
 from pipelines.params import Params, Unpaired
+from pipelines.params.methods import Sparsity
 from pipelines.params.protocols import OwnProtocol
 from pipelines.support.errors import VSRError, unknown
 
@@ -38,7 +39,7 @@ class Protocol:
         motion: score only the clips whose HR clip has this parameter `motion`; None for all clips.
         mirrored: networks get the clip forwards and then backwards, see `restore`.
         source: the papers that use this protocol.
-        sparse: metrics that take only every n-th of the scored frames, each with its n.
+        sparse: metrics that take only every n-th of the scored frames, each with its n or `middle`.
         keeps_flat: count the frames whose ground truth has no detail, as the papers do.
 
     Raises:
@@ -53,7 +54,7 @@ class Protocol:
     motion: Motion | None = None
     mirrored: bool = False
     source: str = ""
-    sparse: tuple[tuple[str, int], ...] = ()
+    sparse: tuple[tuple[str, Sparsity], ...] = ()
     keeps_flat: bool = False
 
     def __post_init__(self) -> None:

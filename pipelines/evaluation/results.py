@@ -23,7 +23,7 @@ import urllib.parse
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -189,8 +189,10 @@ class Result(Restored):
     protocols: dict[str, Scores] = {}
     measured_with: dict[str, dict[str, str]] = {}
     """Versions and settings of the tools used, by metric."""
-    sparse: dict[str, int] = Field(default={}, exclude_if=lambda sparse: not sparse)
-    """The metrics that scored only every n-th frame, each with its n."""
+    sparse: dict[str, int | Literal["middle"]] = Field(
+        default={}, exclude_if=lambda sparse: not sparse
+    )
+    """The metrics that scored only every n-th frame, each with its n, or only the `middle` one."""
     scoring_device: str | None = None
     """Where network-based metrics ran, in the format of `device`; `cpu` if there are none."""
 

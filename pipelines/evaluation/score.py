@@ -127,10 +127,10 @@ class Scorer:
             )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
         # The frames that each sparse metric scores: the middle one of every `step` frames.
-        self._sparse = {
-            name: self._scored[min(step, len(self._scored)) // 2 :: step]
-            for name, step in protocol.sparse
-        }
+        self._sparse = {}
+        for name, sparsity in protocol.sparse:
+            step = len(self._scored) if sparsity == "middle" else sparsity
+            self._sparse[name] = self._scored[min(step, len(self._scored)) // 2 :: step]
         for name in self._sparse.keys() & self._measures.keys():
             if not isinstance(self._measures[name], Framewise):
                 raise VSRError(f"{name} does not score single frames: remove it from `sparse`.")

@@ -109,7 +109,6 @@ def make_plan(
     """
     test_protocols = [protocols.get(name) for name in test.protocols]
     clips = _choose_clips(hr, list(restored.clips), test_protocols, corpus, motions)
-    notes = _pair_notes(test, lr, clips)
     incomplete = is_incomplete(restored, hr)
     # A partial clip may begin with an interpolated frame, so its given and interpolated frames are
     # not scored separately.
@@ -131,7 +130,7 @@ def make_plan(
         protocols=test_protocols,
         metrics=metric_names,
         skipped=skipped,
-        notes=notes,
+        notes=_pair_notes(test, lr, clips, metric_names),
     )
 
 
@@ -163,13 +162,17 @@ def _choose_clips(
     return [clip for clip in clips if clip in chosen]
 
 
-def _pair_notes(test: params.Test, lr: Store, clips: Sequence[str]) -> list[str]:
+def _pair_notes(
+    test: params.Test, lr: Store, clips: Sequence[str], computed: Sequence[str]
+) -> list[str]:
     """Return notes on misaligned LR frames, mixed encoder versions and metrics that skip frames."""
     lr_clips = [lr.clip(clip) for clip in clips]
     notes = [*misalignment.notes(lr_clips, "LR frames"), *mixed_encoders(lr_clips)]
     sparse = test.sparse or {}
     for metric, step in sorted(sparse.items()):
-        notes.append(f"{metric} scores only the middle frame of every {step}")
+        if metric in computed:
+            frames = "each clip" if step == "middle" else f"every {step}"
+            notes.append(f"{metric} scores only the middle frame of {frames}")
     return notes
 
 

@@ -47,6 +47,9 @@ LONGEST_PASS = 100
 """Maximum number of frames that a recurrent network restores at once, unless a test or `--window`
 sets another."""
 
+Sparsity = PositiveInt | Literal["middle"]
+"""The frames that a slow metric scores: every n-th, or only the middle one of each clip."""
+
 
 class Schedule(Learning):
     """The length, batches, precision and seed of a training run, with its optimiser settings."""
@@ -617,9 +620,9 @@ class Test(Strict):
     keep_frames: bool | None = optional()
     """With `false`, a network's restored clips are not stored, which saves disk space. Only the
     scores and the report's images are kept, so adding a metric restores the clips again."""
-    sparse: dict[Term, PositiveInt] | None = optional()
+    sparse: dict[Term, Sparsity] | None = optional()
     """Score only every n-th frame by a slow metric of single frames. `{lpips_vgg: 10}` scores the
-    frames 5, 15, 25 and so on."""
+    frames 5, 15, 25 and so on. `{lpips_vgg: middle}` scores only the middle frame of each clip."""
     optional: Choices | None = optional()
     """The `metrics` that may be skipped. If the code or weights of such a metric are missing, its
     column stays empty."""

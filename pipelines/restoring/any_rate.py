@@ -8,6 +8,9 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
+INTERPOLATED = "follows the shared interpolator"
+"""The beginning of the note on a result whose LR frames were interpolated first."""
+
 
 @dataclass(frozen=True)
 class RateChange:
@@ -33,7 +36,7 @@ class RateChange:
         notes = []
         if self.raised > 1:
             notes.append(
-                "follows the shared interpolator, which first raises the frame rate of the LR "
+                f"{INTERPOLATED}, which first raises the frame rate of the LR "
                 f"clips {self.raised} times along DIS's flow"
             )
         if self.kept > 1:

@@ -224,7 +224,7 @@ def test_mlflow_ranks_the_runs_that_it_has(release: str, workspace: Path) -> Non
     tracked.report(workspace / "report", results.load(workspace / "results"), params.load())
     after = tracking.find_runs(tracked.EVALUATIONS)
     assert after.keys() == before.keys() and "best-three" in tracking.view_addresses(empty=False)
-    assert sorted(tags["PSNR rank"] for tags in after.values()) == ["1 of 3", "2 of 3", "3 of 3"]
+    assert sorted(tags["PSNR rank"] for tags in after.values()) == ["1 of 2", "2 of 2", "reference"]
 
 
 @pytest.mark.slow

@@ -22,7 +22,10 @@ _TEST = {
     "split": "test",
     "passes": {"window": LONGEST_PASS, "overlap": 10},
     "protocols": ["y"],
-    "metrics": ["psnr", "ssim"],
+    # Of the backbones of LPIPS, SqueezeNet is the one small enough to download unasked.
+    "metrics": ["psnr", "ssim", "lpips_squeeze"],
+    "sparse": {"lpips_squeeze": "middle"},
+    "optional": ["lpips_squeeze"],
 }
 """How a corpus is tested, unless `tests` has an entry for it."""
 

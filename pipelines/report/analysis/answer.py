@@ -2,25 +2,17 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from statistics import fmean
 from types import MappingProxyType
 
-from pipelines.evaluation.results import LEAKED, MISALIGNED, Cell, Scores
+from humanize import natural_list
+
+from pipelines.evaluation.results import LEAKED, MISALIGNED, Cell
 from pipelines.params import Params
-from pipelines.report.analysis import facts, gains, tables, titles
-from pipelines.report.analysis.overview import by_clip, difference
-from pipelines.report.analysis.statistics import (
-    FEWEST,
-    MOST,
-    Difference,
-    Spread,
-    clips_to_decide,
-    spread,
-)
-from pipelines.report.analysis.statistics import replicates as replicates_of
+from pipelines.report.analysis import facts, gains, lineup, tables, titles
+from pipelines.report.analysis.lineup import Entrant, Lineup, Outcome
+from pipelines.report.analysis.statistics import FEWEST, MOST, Difference, Spread, clips_to_decide
 from pipelines.report.analysis.tables import Heading, Pair
 from pipelines.support.console.notes import briefly
 
@@ -56,12 +48,13 @@ For each metric, a faster method may score this much worse than the best and sti
 
 @dataclass(frozen=True)
 class Contender:
-    """One method in the ranking of a test pair.
+    """One method in the ranking of a test pair, or a reference beside it.
 
-    `value` is its mean over the clips. `gain` and `behind` are its differences from the reference
-    method and from the best method, each None for that method itself. If it was trained with
-    several seeds, `seeds` is the spread over them and the values are means over the seeds.
-    `words` name it as papers do, and say whether it is a miniature.
+    `value` is its mean over the clips. `gain` and `behind` are its differences from the base of the
+    gains and from the best method, each None for that method itself. If it was trained with several
+    seeds, `seeds` is the spread over them, the values are means over the seeds, and `method` is the
+    first seed. `words` name it as papers do, and say whether it is a miniature. `other_budget` has
+    the respects in which it was not trained like the other ranked methods.
     """
 
     method: str
@@ -69,13 +62,15 @@ class Contender:
     gain: Difference | None
     behind: Difference | None
     cell: Cell
+    entrant: Entrant
     seeds: Spread | None = None
     words: titles.Label = titles.Label()
+    other_budget: tuple[str, ...] = ()
 
     @property
     def label(self) -> str:
         """The method's name, followed by the number of seeds if there are several."""
-        return f"{self.method} ({self.seeds.n} seeds)" if self.seeds else self.method
+        return lineup.label(self.method, self.seeds.n if self.seeds else 1)
 
     @property
     def title(self) -> str:
@@ -90,21 +85,10 @@ class Contender:
         """
         return f"{self.title}, run as {self.label}," if self.title else self.label
 
-    def near(self, best: Contender) -> bool:
-        """Whether this method's difference from the best one is not significant.
-
-        That is so if the paired test over the clips finds no significant difference, or if the
-        difference is within either method's standard deviation over seeds.
-        """
-        deviation = max(
-            (contender.seeds.deviation or 0 for contender in (self, best) if contender.seeds),
-            default=0,
-        )
-        return (
-            self.behind is None
-            or self.behind.verdict == "not distinguishable"
-            or abs(self.behind.mean) <= deviation
-        )
+    @property
+    def is_near_best(self) -> bool:
+        """Whether this method's difference from the best one is not significant."""
+        return self.behind is None or self.behind.verdict == "not distinguishable"
 
 
 @dataclass(frozen=True)
@@ -113,8 +97,8 @@ class Answer:
 
     `reference` is the method over which gains are given, usually bicubic. `margin` is how much
     worse than the best a faster method may score and still be recommended, in the metric's unit. If
-    it is None, the best method is always recommended. `second` and `too_few_clips` need two
-    methods.
+    it is None, the best method is always recommended. `apart` has the references, best first, which
+    are shown but not ranked; see `Lineup.references`.
     """
 
     pair: Pair
@@ -122,27 +106,63 @@ class Answer:
     reference: str
     ranked: tuple[Contender, ...]
     margin: float | None = None
+    apart: tuple[Contender, ...] = ()
+
+    @property
+    def shown(self) -> tuple[Contender, ...]:
+        """The ranked methods, and then the references."""
+        return self.ranked + self.apart
 
     @property
     def best(self) -> Contender:
         return self.ranked[0]
 
     @property
-    def second(self) -> Contender:
-        return self.ranked[1]
+    def second(self) -> Contender | None:
+        return self.ranked[1] if len(self.ranked) > 1 else None
 
     @property
     def level(self) -> tuple[str, ...]:
         """The methods whose difference from the best one is not significant."""
-        return tuple(contender.method for contender in self.ranked[1:] if contender.near(self.best))
+        return tuple(contender.method for contender in self.ranked[1:] if contender.is_near_best)
 
     @property
     def too_few_clips(self) -> str:
         """What significance takes if the pair has less, such as "3 test videos"; else empty."""
-        behind = self.second.behind
-        if behind is None or behind.videos >= FEWEST:
+        difference = self.second.behind if self.second else self.best.gain
+        if difference is None or difference.videos >= FEWEST:
             return ""
-        return f"{FEWEST} test {behind.sample}s"
+        return f"{FEWEST} test {difference.sample}s"
+
+    @property
+    def lacks_seeds(self) -> bool:
+        """Whether a lead of the best method is not significant because a training has one seed."""
+        return any(each.behind.lacks_seeds for each in self.ranked if each.behind)
+
+    @property
+    def needs(self) -> str:
+        """What a significant lead would take, such as "2 seeds of each method"; else empty."""
+        seeds = "2 seeds of each method" if self.lacks_seeds else ""
+        return " and ".join(filter(None, (self.too_few_clips, seeds)))
+
+    def remarks(self) -> list[str]:
+        """Sentences that qualify the best method: unequal budgets, and a better reference."""
+        sentences = []
+        aspects: dict[str, None] = {}
+        for contender in self.ranked:
+            aspects |= dict.fromkeys(contender.other_budget)
+        if aspects:
+            sentences.append(
+                f"Not all were trained alike: they differ in {natural_list([*aspects])}."
+            )
+        if self.apart:
+            reference = self.apart[0]
+            lead = reference.value - self.best.value
+            is_better = lead > 0 if self.metric.higher else lead < 0
+            if is_better and reference.method != self.reference:
+                name = reference.words.name or reference.method
+                sentences.append(f"The reference {name} is {self.amount(lead)} better.")
+        return sentences
 
     def _faster(self) -> Iterator[tuple[Contender, Difference, float]]:
         """Yield the methods that are faster than the best one, in the order of the ranking.
@@ -203,9 +223,9 @@ class Answer:
         if chosen is self.best or not self.margin:
             return ""
         return (
-            f"Use {chosen.label} on {self.pair.label}: it is "
-            f"{self.amount(self.best.value - chosen.value)} behind the best, within the margin of "
-            f"{self.amount(self.margin)}, and takes {share:.0%} of its time."
+            f"If time matters, use {chosen.label}: it is "
+            f"{self.amount(self.best.value - chosen.value)} behind, within the margin of "
+            f"{self.amount(self.margin)}, and takes {share:.0%} of the time."
         )
 
     def undecided(self) -> str:
@@ -225,7 +245,9 @@ class Answer:
             # One video gives no interval, so its loss alone decides what is worth asking.
             if loss.beyond(self.margin) or loss.videos == 1 and abs(loss.mean) > 2 * self.margin:
                 continue
-            if count := clips_to_decide(loss, self.margin):
+            if loss.covers_seeds:
+                needed = f"More {loss.sample}s or seeds"
+            elif count := clips_to_decide(loss, self.margin):
                 needed = f"About {count} {loss.sample}s instead of {loss.videos}"
             elif loss.videos == 1:
                 needed = f"More {loss.sample}s"
@@ -243,113 +265,70 @@ class Answer:
 
 
 def answers(
+    entrants: Lineup,
     pairs: Iterable[Pair],
     methods: Sequence[str],
     cells: Sequence[Cell],
     metric: str = "psnr",
     reference: str | None = None,
-    replicates: Mapping[str, Sequence[str]] = MappingProxyType({}),
-    margins: Mapping[str, float] = MARGINS,
     *,
-    params: Params | None = None,
     fewest: int = 2,
+    ranks_all: bool = False,
 ) -> list[Answer]:
     """Rank the methods on each test pair where enough of them have a value of the metric.
 
     Args:
+        entrants: says which methods are seeds of one another, and which are references.
         pairs: test pairs with the protocol to judge by.
         methods: method names, in the order of params.yaml.
         cells: results; other methods and pairs are ignored.
         metric: the metric to rank by.
-        reference: the method that the others are compared with. The default is the first whose
-            network is `bicubic`, or else the first method.
-        replicates: experiments that differ only in their seed, see `statistics.replicates`. Each
-            group counts as one method.
-        margins: by metric, margins that replace those of `MARGINS`.
-        params: params.yaml, whose profiles tell which methods are miniatures; see `titles.label`.
-        fewest: the number of methods that is enough.
+        reference: the method that gains are over. The default is the first whose network is
+            `bicubic`, or else the first method.
+        fewest: the number of methods that is enough, references included.
+        ranks_all: also rank the references, to find the best network however it was trained.
     """
     rankings = []
     head = tables.heading(metric)
-    margin = margins.get(metric, MARGINS.get(metric))
+    margin = entrants.params.margins.get(metric, MARGINS.get(metric))
     if reference is None:
         bicubic = {cell.method for cell in cells if cell.network == "bicubic"}
         reference = next((method for method in methods if method in bicubic), methods[0])
     for pair in pairs:
-        scored = dict(tables.scored(pair, methods, cells)).get(pair.protocol, [])
-        entries = _one_per_method(scored, metric, replicates)
-        if len(entries) < fewest or head.higher is None:
+        outcomes = gains.best_first(entrants, pair, methods, cells, metric)
+        if len(outcomes) < fewest:
             continue
-        reference_group = next(
-            (names for names in replicates.values() if reference in names), (reference,)
-        )
-        reference_scores = next(
-            (scores for cell, scores, _ in entries if cell.method in reference_group), None
-        )
-        entries.sort(key=lambda entry: entry[1].metrics[metric], reverse=head.higher)
-        best = entries[0][1]
-        ranked = (
+        references = set() if ranks_all else gains.references(entrants, pair, outcomes)
+        ranked = [outcome for outcome in outcomes if outcome.entrant.name not in references]
+        base = next((each for each in outcomes if reference in each.entrant.members), None)
+        other_budgets = entrants.other_budgets(outcome.entrant for outcome in ranked)
+        contenders = [
             Contender(
-                cell.method,
-                scores.metrics[metric],
-                _difference_from(reference_scores, scores, head),
-                _difference_from(best, scores, head),
-                cell,
-                seeds,
-                titles.label(cell, params),
+                method=outcome.cell.method,
+                value=outcome.cell.protocols[pair.protocol].metrics[metric],
+                gain=_difference(outcome, base, pair, head),
+                behind=_difference(outcome, ranked[0], pair, head),
+                cell=outcome.cell,
+                entrant=outcome.entrant,
+                seeds=outcome.spread(pair.protocol, metric),
+                words=titles.label(outcome.cell, entrants.params),
+                other_budget=other_budgets.get(outcome.entrant.name, ()),
             )
-            for cell, scores, seeds in entries
-        )
-        rankings.append(Answer(pair, head, reference, tuple(ranked), margin))
+            for outcome in outcomes
+        ]
+        competing = tuple(each for each in contenders if each.entrant.name not in references)
+        apart = tuple(each for each in contenders if each.entrant.name in references)
+        rankings.append(Answer(pair, head, reference, competing, margin, apart))
     return rankings
 
 
-def _one_per_method(
-    results: Sequence[tuple[Cell, Scores]], metric: str, replicates: Mapping[str, Sequence[str]]
-) -> list[tuple[Cell, Scores, Spread | None]]:
-    """The results that compete in a metric, with those that differ only in their seed merged.
-
-    A merged result has the means over its seeds, and their spread. A method is left out if its
-    result does not compete, or if any of its seeds lacks the metric.
-    """
-    first_of_group: dict[str, str] = {}
-    for first, names in replicates.items():
-        first_of_group |= dict.fromkeys(names, first)
-    groups = defaultdict(list)
-    for cell, scores in results:
-        groups[first_of_group.get(cell.method, cell.method)].append((cell, scores))
-    merged: list[tuple[Cell, Scores, Spread | None]] = []
-    for group in groups.values():
-        cell, first_scores = group[0]
-        seeds = [scores for _, scores in group]
-        if not cell.competes or not all(metric in scores.metrics for scores in seeds):
-            continue
-        if len(seeds) == 1:
-            merged.append((cell, first_scores, None))
-        else:
-            merged.append((cell, *_mean_over_seeds(seeds, metric)))
-    return merged
-
-
-def _mean_over_seeds(seeds: Sequence[Scores], metric: str) -> tuple[Scores, Spread]:
-    """Average a metric over the seeds; return the averaged scores and the spread over seeds.
-
-    The scores have the mean of the whole set, and that of each clip that all seeds have.
-    """
-    values_by_seed = [by_clip(scores, metric) for scores in seeds]
-    clips = {}
-    for clip, clip_scores in seeds[0].clips.items():
-        if all(clip in values for values in values_by_seed):
-            mean = fmean(values[clip] for values in values_by_seed)
-            clips[clip] = clip_scores.model_copy(update={"metrics": {metric: mean}})
-    over_seeds = spread(scores.metrics[metric] for scores in seeds)
-    means = seeds[0].model_copy(update={"metrics": {metric: over_seeds.mean}, "clips": clips})
-    return means, over_seeds
-
-
-def _difference_from(baseline: Scores | None, scores: Scores, metric: Heading) -> Difference | None:
-    """Return `scores` minus `baseline`; None if `baseline` is None or the same scores."""
-    return None if baseline is None or baseline is scores else difference(scores, baseline, metric)
+def _difference(
+    outcome: Outcome, base: Outcome | None, pair: Pair, metric: Heading
+) -> Difference | None:
+    """Return `outcome` minus `base`; None if `base` is None or the same outcome."""
+    if base is None or base is outcome:
+        return None
+    return outcome.minus(base, pair.protocol, metric.name, bool(metric.higher), metric.resolution)
 
 
 def by_metric(params: Params, cells: Sequence[Cell], fewest: int = 2) -> list[list[Answer]]:
@@ -359,8 +338,6 @@ def by_metric(params: Params, cells: Sequence[Cell], fewest: int = 2) -> list[li
     ranked by PSNR, or else by its first scored metric. Gains are over the pair's
     `gains.reference`, if it has one. A pair with fewer than `fewest` methods is left out.
     """
-    if not params.tested:
-        return []
     # The metrics of the suites come first, in the order of params.yaml.
     pairs_by_metric: dict[str, list[Pair]] = {
         suite.metrics[0]: [] for suite in params.suites.values()
@@ -368,24 +345,41 @@ def by_metric(params: Params, cells: Sequence[Cell], fewest: int = 2) -> list[li
     for pair in tables.tested_pairs(params):
         for metric in _ranking_metrics(params, pair, cells):
             pairs_by_metric.setdefault(metric, []).append(pair)
+    return _rankings(params, cells, pairs_by_metric, fewest)
+
+
+def by_perceptual_metric(params: Params, cells: Sequence[Cell]) -> list[list[Answer]]:
+    """Like `by_metric`, for the perceptual metrics that suites show after their first metric.
+
+    A metric is left out on a pair where a result lacks it, as when its weights arrived only after
+    that result was scored. The best of the rest need not be the best.
+    """
+    pairs_by_metric: dict[str, list[Pair]] = {}
+    for pair in tables.tested_pairs(params):
+        leading = _ranking_metrics(params, pair, cells)
+        results = [cell for cell in tables.on_pair(cells, pair) if cell.applicable]
+        for metric in tables.shown_metrics(params, pair):
+            is_perceptual = metric not in leading and not metric.startswith(_NOT_PERCEPTUAL)
+            if is_perceptual and all(metric in cell.lead.metrics for cell in results):
+                pairs_by_metric.setdefault(metric, []).append(pair)
+    return _rankings(params, cells, pairs_by_metric, fewest=1)
+
+
+def _rankings(
+    params: Params, cells: Sequence[Cell], pairs_by_metric: Mapping[str, list[Pair]], fewest: int
+) -> list[list[Answer]]:
+    """Rank all methods by each metric on its pairs. A metric without any ranking is left out."""
+    if not params.tested:
+        return []
+    entrants = Lineup(params)
     methods = list(params.tested)
-    repeated = replicates_of(params)
     groups = []
     for metric, pairs in pairs_by_metric.items():
         rankings = []
         for pair in pairs:
             base = gains.reference(params, pair, cells, metric)
-            rankings += answers(
-                [pair],
-                methods,
-                cells,
-                metric,
-                base.method if base else None,
-                repeated,
-                params.margins,
-                params=params,
-                fewest=fewest,
-            )
+            reference = base.method if base else None
+            rankings += answers(entrants, [pair], methods, cells, metric, reference, fewest=fewest)
         if rankings:
             groups.append(rankings)
     return groups
@@ -412,9 +406,7 @@ def caveat(found: Iterable[Answer]) -> str:
     for ranking in found:
         for contender in ranking.ranked[:2]:
             if titles.MINIATURE in contender.words.tags:
-                return (
-                    "This answer rests on small networks; `make benchmark` ranks pretrained ones."
-                )
+                return "This answer rests on small networks, and may differ at the papers' sizes."
     return ""
 
 
@@ -424,12 +416,12 @@ def disagreements(params: Params, cells: Sequence[Cell]) -> list[str]:
         return []
     sentences = []
     methods = list(params.tested)
-    repeated = replicates_of(params)
+    entrants = Lineup(params)
     for pair in tables.tested_pairs(params):
         winners = {}
         for metric in params.tests.corpora[pair.corpus].metrics:
             if metric == "psnr" or not metric.startswith(_NOT_PERCEPTUAL):
-                for ranking in answers([pair], methods, cells, metric, None, repeated):
+                for ranking in answers(entrants, [pair], methods, cells, metric):
                     winners[ranking.metric.label] = ranking.best.label
         by_psnr = winners.get("PSNR")
         others = [f"{label} prefers {name}" for label, name in winners.items() if name != by_psnr]
@@ -448,26 +440,30 @@ def sentence(found: Sequence[Answer]) -> str:
     first = found[0]
     best = first.best
     metric = first.metric
-    text = (
-        f"{best.named} is best on {first.pair.label} with "
-        f"{with_unit(metric, metric.write(best.value))}"
-    )
+    score = with_unit(metric, metric.write(best.value))
+    text = f"{best.named} is best on {first.pair.label} with {score}"
+    if first.second is None:
+        text = f"{best.named} is the only trained method on {first.pair.label}, with {score}"
     if best.gain:
         text += f", {with_unit(metric, gained(metric, best.gain))} over {first.reference}"
     if best.cell.timing:
         text += f", at {facts.duration(best.cell.timing.seconds_per_frame)} per frame"
     if first.level:
         text += f"; its lead over {briefly(first.level)} is not significant"
-        if first.too_few_clips:
-            text += f", as that takes at least {first.too_few_clips}"
-    elif first.second.behind:
+        if first.needs:
+            text += f", as that takes at least {first.needs}"
+    elif first.second is None and first.too_few_clips:
+        text += f"; that gain is not significant, as that takes at least {first.too_few_clips}"
+    elif first.second and first.second.behind:
         text += (
             f"; {first.second.named} is next, "
             f"{with_unit(metric, metric.write(abs(first.second.behind.mean)))} behind"
         )
-    wins = sum(other.best.method == best.method for other in found)
-    count = f"It is best on {wins} of {len(found)} pairs." if len(found) > 1 else ""
-    return " ".join(filter(None, (first.advice(), f"{text}.", count, first.undecided())))
+    wins = sum(other.best.entrant.name == best.entrant.name for other in found)
+    is_contested = first.second and len(found) > 1
+    count = f"It is best on {wins} of {len(found)} pairs." if is_contested else ""
+    sentences = (f"{text}.", count, *first.remarks(), first.advice(), first.undecided())
+    return " ".join(filter(None, sentences))
 
 
 def gained(metric: Heading, gain: Difference) -> str:

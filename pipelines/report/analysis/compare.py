@@ -16,10 +16,11 @@ from rich.text import Text
 
 from pipelines.evaluation import metrics as registry
 from pipelines.evaluation import protocols
-from pipelines.evaluation.results import Cell, Scores
+from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import statistics, tables, titles
 from pipelines.report.analysis.facts import significant
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.overview import difference
 from pipelines.report.analysis.statistics import Difference, Spread
 from pipelines.support.errors import VSRError, unknown
@@ -109,22 +110,21 @@ def compare(
         method_cells = [cell for cell in found if cell]
         if not any(cell.applicable for cell in method_cells):
             raise _no_result(method, pairs, method_cells)
-    seed_groups: dict[str, tuple[str, ...]] = {}
-    for names in statistics.replicates(params).values():
-        seed_groups |= dict.fromkeys(names, names)
+    entrants = Lineup(params)
     compared = []
     for pair in pairs:
         pair_cells = [cell_index.get((method, pair.corpus, pair.degradation)) for method in methods]
         # A method that was not run, None, may still apply.
         applicable = [cell for cell in pair_cells if cell is None or cell.applicable]
         if len(applicable) >= min(2, len(methods)) and any(applicable):
-            seeds = {
-                method: _over_seeds(seed_groups[method], cell_index, pair)
-                for method in methods
-                if method in seed_groups
-            }
+            seeds: dict[str, dict[str, Spread]] = {}
+            for outcome in entrants.outcomes(params.tested, cells, pair.corpus, pair.degradation):
+                if len(outcome.seeds) > 1:
+                    spreads = statistics.over_seeds(outcome.seeds, pair.protocol)
+                    listed = [method for method in methods if method in outcome.entrant.members]
+                    seeds |= dict.fromkeys(listed, spreads)
             rows = tuple(
-                _row(method, cell, pair_cells[0], heads, pair)
+                _row(entrants, method, cell, pair_cells[0], heads, pair)
                 for method, cell in zip(methods, pair_cells, strict=True)
             )
             degradation_title = titles.of_degradation(params, pair.degradation)
@@ -157,14 +157,6 @@ def _check(
                 raise unknown(kind, name, known)
 
 
-def _over_seeds(
-    names: Sequence[str], cell_index: Mapping[tuple[str, str, str], Cell], pair: tables.Pair
-) -> dict[str, Spread]:
-    """The spread of each metric on a pair over experiments that differ only in their seed."""
-    cells = [cell_index.get((name, pair.corpus, pair.degradation)) for name in names]
-    return statistics.over_seeds(filter(None, cells), pair.protocol)
-
-
 def _no_result(method: str, pairs: Sequence[tables.Pair], cells: Sequence[Cell]) -> VSRError:
     """The error for a method without scores on `pairs`; `cells` are its inapplicable results."""
     where = f"{pairs[0].corpus}/{pairs[0].degradation}" + (
@@ -178,6 +170,7 @@ def _no_result(method: str, pairs: Sequence[tables.Pair], cells: Sequence[Cell])
 
 
 def _row(
+    entrants: Lineup,
     method: str,
     cell: Cell | None,
     reference: Cell | None,
@@ -196,17 +189,17 @@ def _row(
             f"{method} and {reference.method} have no common clip on {pair.label}: "
             f"run `vsr repro {method} {reference.method}` to score both on the same ones."
         )
-    return Standing(
-        method, cell, tuple(_value(metric, scores, reference_scores) for metric in metrics)
-    )
-
-
-def _value(metric: tables.Heading, scores: Scores, against: Scores | None) -> Value:
-    value = scores.metrics.get(metric.name)
-    if value is None:
-        reason = scores.skipped.get(metric.name)
-        return Value(None, why=f"skipped, {reason}" if reason else "not computed")
-    return Value(value, difference(scores, against, metric) if against else None)
+    values = []
+    for metric in metrics:
+        change = None
+        if reference and reference_scores:
+            change = difference(entrants, cell, reference, pair.protocol, metric)
+        if metric.name in scores.metrics:
+            values.append(Value(scores.metrics[metric.name], change))
+        else:
+            reason = scores.skipped.get(metric.name)
+            values.append(Value(None, why=f"skipped, {reason}" if reason else "not computed"))
+    return Standing(method, cell, tuple(values))
 
 
 # ---------------------------------------------------------------- for the terminal, JSON and CSV
@@ -324,19 +317,30 @@ def terminal(compared: Comparison) -> Table:
     notes += _seed_lines(compared)
     legend = f"[…] {statistics.LEVEL:.0%} confidence interval of the paired difference"
     lines = [legend + _over_clips(compared)] if len(compared.rows) > 1 else []
+    if any(change.lacks_seeds for change in _differences(compared)):
+        lines.append("Between two single trainings, no difference is significant.")
     lines += [f"[{number}] {note}" for number, note in enumerate(notes, 1)]
     table.caption = Text("\n".join(lines))
     return table
 
 
-def _over_clips(compared: Comparison) -> str:
-    """A phrase such as ` over 4 clips`, for the differences of a comparison; empty without any."""
-    counts: set[int] = set()
+def _differences(compared: Comparison) -> list[Difference]:
+    found = []
     for row in compared.rows:
-        counts.update(value.difference.clips for value in row.values if value.difference)
-    if not counts:
+        found += [value.difference for value in row.values if value.difference]
+    return found
+
+
+def _over_clips(compared: Comparison) -> str:
+    """A phrase such as ` over 4 clips`, for the differences of a comparison; empty without any.
+
+    Where clips are excerpts, it counts their videos, as the intervals do.
+    """
+    differences = _differences(compared)
+    if not differences:
         return ""
-    noun = "clip" if counts == {1} else "clips"
+    counts = {change.videos for change in differences}
+    noun = differences[0].sample + ("" if counts == {1} else "s")
     return f" over {' or '.join(map(str, sorted(counts)))} {noun}"
 
 

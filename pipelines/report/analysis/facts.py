@@ -170,7 +170,7 @@ def elsewhere(params: Params, methods: Sequence[str], cells: Sequence[Cell]) -> 
             or any(comparable(cell, params.methods)[0] for cell in method_cells)
         ):
             continue
-        scale = params.methods[entry.method][entry.profile].options.get("scale", 4)
+        scale = params.profile_of(method).options.get("scale", 4)
         figures = headline(method_cells[0].network, scale)
         corpora = dict.fromkeys(cell.corpus for cell in method_cells)
         if figures and figures[0].corpus not in map(test_set, corpora):
@@ -219,7 +219,9 @@ def behind(params: Params, cells: Iterable[Cell]) -> Params:
     for method, _, _ in tested:
         networks.update(_ancestry(params, method))
     experiments = {name: each for name, each in params.experiments.items() if name in networks}
-    read = tested | {(name, each.corpus, each.degradation) for name, each in experiments.items()}
+    read = set(tested)
+    for name, experiment in experiments.items():
+        read.update((name, *pair) for pair in experiment.pairs)
     guides = {
         (prior, f"lr/{corpus}/{degradation}")
         for method, corpus, degradation in read
@@ -277,8 +279,8 @@ def priors(params: Params) -> list[Prior]:
 
 
 def _trains_with(experiment: Experiment, entry: FramesPrior) -> bool:
-    frames = f"lr/{experiment.corpus}/{experiment.degradation}"
-    return entry.prior in experiment.prior_names and frames == entry.frames
+    frames = [f"lr/{corpus}/{degradation}" for corpus, degradation in experiment.pairs]
+    return entry.prior in experiment.prior_names and entry.frames in frames
 
 
 def _model(
@@ -348,7 +350,7 @@ def trained(params: Params) -> list[Trained]:
     """Describe how each experiment of params.yaml is trained, as rows for the report."""
     rows = []
     for name, experiment in params.experiments.items():
-        profile = params.methods[experiment.method][experiment.profile]
+        profile = params.profile_of(name)
         method = described.with_settings(
             f"{experiment.method}, {experiment.profile}", profile.options
         )
@@ -363,14 +365,15 @@ def _training_data(experiment: Experiment, training: Training | None) -> str:
     """Describe the training data of an experiment; a dash if it is not trained."""
     if training is None:
         return "–"
+    corpora = ", ".join(experiment.corpora)
     if training.scales:
         return (
-            f"{experiment.corpus} · one network for all scales of {training.scales.low:g} to "
+            f"{corpora} · one network for all scales of {training.scales.low:g} to "
             f"{training.scales.high:g}"
         )
-    if experiment.degradation == IN_STEP:
-        return f"{experiment.corpus} · degraded during training"
-    pair = f"{experiment.corpus} · {experiment.degradation}"
+    if experiment.degradations == [IN_STEP]:
+        return f"{corpora} · degraded during training"
+    pair = f"{corpora} · {', '.join(experiment.degradations)}"
     priors = " and ".join(experiment.prior_names)
     return f"{pair} · guided by {priors}" if priors else pair
 

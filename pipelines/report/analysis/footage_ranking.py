@@ -17,7 +17,7 @@ from pipelines.degradations.estimation.severity import Severity
 from pipelines.evaluation.results import Cell, Timing
 from pipelines.params import Diagnosed, Params, Step
 from pipelines.report.analysis import answer, facts, samples, tables, titles
-from pipelines.report.analysis.statistics import replicates
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.support.console.notes import briefly
 
 
@@ -153,7 +153,7 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
     Pairs with results of fewer than two methods are left out.
     """
     rankings = []
-    repeated = replicates(params)
+    entrants = Lineup(params)
     for key, suite in params.suites.items():
         if not suite.footage:
             continue
@@ -166,16 +166,7 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
                 cell.model_copy(update={"timing": _timing(cell, cells, size)})
                 for cell in pair_cells
             ]
-            found = answer.answers(
-                [pair],
-                suite.methods,
-                timed,
-                suite.metrics[0],
-                None,
-                repeated,
-                params.margins,
-                params=params,
-            )
+            found = answer.answers(entrants, [pair], suite.methods, timed, suite.metrics[0])
             if found:
                 reached = reproduced(pair_cells, params.recipes.get(pair.degradation, []))
                 clips = tuple(_clip(name, clip, reached) for name, clip in suite.footage.items())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 import pandas as pd
@@ -10,6 +10,7 @@ import pandas as pd
 from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params
 from pipelines.report.analysis import tables
+from pipelines.report.analysis.lineup import Lineup, by_clip
 from pipelines.report.analysis.statistics import Difference, Spread, over_seeds, paired
 from pipelines.report.analysis.tables import Group, Heading, Pair, Place, Row
 from pipelines.support.spreadsheets import as_text
@@ -38,76 +39,73 @@ class Overview:
 
 
 def overviews(
-    pair: Pair,
-    methods: Sequence[str],
-    cells: Iterable[Cell],
-    replicates: Mapping[str, Sequence[str]],
+    entrants: Lineup, pair: Pair, methods: Sequence[str], cells: Iterable[Cell]
 ) -> list[Overview]:
     """Build a table of all metrics on a test pair for each protocol, the pair's own first.
 
     The reference is the first method that was scored on whole clips.
 
     Args:
+        entrants: says which methods are seeds of one another, and which are references.
         pair: the test pair.
         methods: method names, in the order of params.yaml.
         cells: results; other methods and pairs are ignored.
-        replicates: names of experiments that differ only in their seed, by the name of the first.
     """
     return [
-        _overview(Pair(pair.corpus, pair.degradation, protocol), results, replicates)
+        _overview(entrants, Pair(pair.corpus, pair.degradation, protocol), results)
         for protocol, results in tables.scored(pair, methods, cells)
     ]
 
 
-def _overview(
-    pair: Pair, results: Sequence[tuple[Cell, Scores]], replicates: Mapping[str, Sequence[str]]
-) -> Overview:
+def _overview(entrants: Lineup, pair: Pair, results: Sequence[tuple[Cell, Scores]]) -> Overview:
+    cells = [cell for cell, _ in results]
     scores = [method_scores for _, method_scores in results]
     metrics = tables.headings(tables.metrics_in(scores))
     notes: list[str] = []
-    unranked = tables.unranked_among(cell for cell, _ in results)
+    unranked = tables.unranked_among(cells, entrants.references_among(cells))
     ranked = tables.rank_scores(scores, metrics, unranked)
-    competing = [(cell, method_scores) for cell, method_scores in results if cell.competes]
-    reference, reference_scores = competing[0] if len(competing) > 1 else (None, None)
+    competing = [cell for cell in cells if cell.competes]
+    reference = competing[0] if len(competing) > 1 else None
     rows = []
     for (cell, method_scores), entries in zip(results, ranked, strict=True):
         explained = tables.explained(entries, method_scores, notes)
-        if reference_scores and cell is not reference and cell.competes:
+        if reference and cell is not reference and cell.competes:
             explained = tuple(
-                replace(entry, difference=difference(method_scores, reference_scores, entry.metric))
+                replace(
+                    entry,
+                    difference=difference(entrants, cell, reference, pair.protocol, entry.metric),
+                )
                 for entry in explained
             )
         rows.append(Row(cell.method, "", (Place(explained),)))
     repeated = []
-    for name, group in replicates.items():
-        spreads = over_seeds([cell for cell, _ in results if cell.method in group], pair.protocol)
-        if any(spread.n > 1 for spread in spreads.values()):
-            repeated.append((name, spreads))
+    methods = [cell.method for cell in cells]
+    for outcome in entrants.outcomes(methods, cells, pair.corpus, pair.degradation):
+        spreads = over_seeds(outcome.seeds, pair.protocol)
+        if len(outcome.seeds) > 1 and spreads:
+            repeated.append((outcome.cell.method, spreads))
     reference_name = reference.method if reference else None
     return Overview(pair, reference_name, metrics, tuple(rows), tuple(notes), tuple(repeated))
 
 
-def difference(one: Scores, reference: Scores, metric: Heading) -> Difference | None:
+def difference(
+    entrants: Lineup, one: Cell, reference: Cell, protocol: str, metric: Heading
+) -> Difference | None:
     """Return the paired difference `one` minus `reference` in a metric, over their common clips.
 
-    It is None if the metric's direction is unknown, if either side has no mean, or if no common
-    clip has a value, as for set-level metrics.
+    Each result is that of a single seed, so between two trained networks it is not significant. It
+    is None if the metric's direction is unknown, if either side has no mean, or if no common clip
+    has a value, as for set-level metrics.
     """
-    if metric.name not in one.metrics or metric.name not in reference.metrics:
+    scores, reference_scores = one.protocols[protocol], reference.protocols[protocol]
+    if metric.name not in scores.metrics or metric.name not in reference_scores.metrics:
         return None
-    values, reference_values = by_clip(one, metric.name), by_clip(reference, metric.name)
+    values, reference_values = by_clip(scores, metric.name), by_clip(reference_scores, metric.name)
     if metric.higher is None or not values.keys() & reference_values.keys():
         return None
-    return paired(values, reference_values, metric.higher, metric.resolution)
-
-
-def by_clip(scores: Scores, metric: str) -> dict[str, float]:
-    """The value of a metric on each clip that has one."""
-    return {
-        clip: clip_scores.metrics[metric]
-        for clip, clip_scores in scores.clips.items()
-        if metric in clip_scores.metrics
-    }
+    found = paired(values, reference_values, metric.higher, metric.resolution)
+    are_trained = entrants[one.method].is_trained and entrants[reference.method].is_trained
+    return found.of_one_seed() if are_trained else found
 
 
 COLUMNS = [
@@ -139,8 +137,9 @@ def long(
     listed as metrics without a protocol.
     """
     rows: list[dict[str, object]] = []
+    entrants = Lineup(params)
     for pair in pairs:
-        rows += _rows(params, pair, methods, cells)
+        rows += _rows(entrants, pair, methods, cells)
     numbers = ["value", "difference", "low", "high", "published"]
     return (
         pd.DataFrame(rows, columns=COLUMNS)
@@ -162,7 +161,7 @@ def csv(
 
 
 def _rows(
-    params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]
+    entrants: Lineup, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]
 ) -> Iterator[dict[str, object]]:
     """Yield the rows of the `long` table for one test pair: first the costs, then the scores."""
     pair_cells = tables.on_pair(cells, pair)
@@ -175,10 +174,10 @@ def _rows(
         for name, value in costs.items():
             yield {**_common_columns(cell), "metric": name, "value": value}
     by_method = {cell.method: cell for cell in pair_cells}
-    for table in overviews(pair, methods, pair_cells, {}):
+    for table in overviews(entrants, pair, methods, pair_cells):
         for row in table.rows:
             for entry in row.entries:
-                yield from _score_rows(params, table, by_method[row.name], entry)
+                yield from _score_rows(entrants.params, table, by_method[row.name], entry)
 
 
 def _score_rows(

@@ -34,6 +34,9 @@ class Difference:
     The clips come from `videos` videos, which are the independent samples. A clip that is no excerpt
     is a video of its own. `low` and `high` are the ends of the confidence interval at `LEVEL`; a
     single video has none. `verdict` judges the first method against the second.
+
+    `covers_seeds` says that the interval includes the variation between seeds. `lacks_seeds` says
+    that both methods were trained here, and one of them only once.
     """
 
     mean: float
@@ -42,6 +45,15 @@ class Difference:
     clips: int
     videos: int
     verdict: Verdict
+    covers_seeds: bool = False
+    lacks_seeds: bool = False
+
+    def of_one_seed(self) -> Difference:
+        """This difference as one between two trainings that were not both repeated.
+
+        Another seed might reverse it, however many clips agree, so it is not significant.
+        """
+        return replace(self, verdict="not distinguishable", lacks_seeds=True)
 
     @property
     def sample(self) -> str:
@@ -122,6 +134,40 @@ def paired_over_seeds(
     if len(one) == 1:
         return replace(difference, low=None, high=None, verdict="not distinguishable")
     return difference
+
+
+def between_methods(
+    one: Sequence[Mapping[str, float]],
+    other: Sequence[Mapping[str, float]],
+    higher_is_better: bool = True,
+    resolution: float = 0.0,
+) -> Difference:
+    """Like `paired`, for the means over seeds of two methods that each have one seed or several.
+
+    The half width over clips and each side's half width over its seeds are added in quadrature, as
+    in `paired_over_seeds`. The seeds are not paired, because the sides may have different numbers.
+
+    Args:
+        one, other: for each seed, finite values by clip.
+        higher_is_better, resolution: see `paired`.
+    """
+    clips = sorted(set(one[0]).intersection(*one, *other))
+    means = []
+    over_seeds = []
+    for side in one, other:
+        means.append({clip: statistics.fmean(seed[clip] for seed in side) for clip in clips})
+        if len(side) > 1:
+            of_seeds = [statistics.fmean(seed[clip] for clip in clips) for seed in side]
+            over_seeds.append(statistics.stdev(of_seeds) * _half_width(len(side)))
+    difference = paired(means[0], means[1], higher_is_better, resolution)
+    if difference.high is None or not over_seeds:
+        return difference
+    mean = difference.mean
+    half = math.hypot(difference.high - mean, *over_seeds)
+    verdict = difference.verdict if abs(mean) > half else "not distinguishable"
+    return replace(
+        difference, low=mean - half, high=mean + half, verdict=verdict, covers_seeds=True
+    )
 
 
 def _paired(
@@ -230,16 +276,18 @@ def spread(values: Iterable[float]) -> Spread:
     )
 
 
-def replicates(params: Params) -> dict[str, tuple[str, ...]]:
+def replicates(params: Params, among: Iterable[str] | None = None) -> dict[str, tuple[str, ...]]:
     """Group the experiments that differ only in their seed, keyed by each group's first name.
 
     The seeds of initial checkpoints count too, as they do in a claim. Experiments with the same
-    seeds are the same training, so only the first counts. Groups of one are left out.
+    seeds are the same training, so only the first counts. Groups of one are left out. `among`
+    limits the search to these methods.
     """
     groups: dict[tuple[str, str], dict[str, str]] = {}
-    for name, experiment in params.experiments.items():
-        recipe, seeds = controls.recipe_and_seeds(params, name)
-        groups.setdefault((experiment.profile, recipe), {}).setdefault(seeds, name)
+    for name in params.experiments if among is None else among:
+        if experiment := params.experiments.get(name):
+            recipe, seeds = controls.recipe_and_seeds(params, name)
+            groups.setdefault((experiment.profile, recipe), {}).setdefault(seeds, name)
     repeated = {}
     for by_seeds in groups.values():
         names = tuple(by_seeds.values())

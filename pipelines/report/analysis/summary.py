@@ -7,16 +7,17 @@ from dataclasses import dataclass
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import answer, gains, titles
+from pipelines.report.analysis import answer, gains, lineup, titles, trainings
 from pipelines.report.analysis.answer import Answer, Contender
-from pipelines.report.analysis.tables import Heading
+from pipelines.report.analysis.lineup import Lineup
+from pipelines.report.analysis.tables import REFERENCES, Heading
 from pipelines.support.console.notes import briefly, counted
 
 BEST = "★"
 """The mark of the best method of a column."""
 
 OTHER_REFERENCE = "†"
-"""The mark of a column whose gains are not over bicubic."""
+"""The mark of a column whose gains are not over bicubic alone, because frames were dropped."""
 
 SHADES = 5
 """The number of shades in which gains are coloured, and losses likewise."""
@@ -37,53 +38,78 @@ class Column:
     @property
     def mark(self) -> str:
         """`OTHER_REFERENCE` or nothing."""
-        return "" if self.reference in (None, "bicubic") else OTHER_REFERENCE
+        is_plain = self.reference in (None, "bicubic") and not self.has_interpolator
+        return "" if is_plain else OTHER_REFERENCE
+
+    @property
+    def has_interpolator(self) -> bool:
+        """Whether the shared interpolator made the missing frames for any of its methods."""
+        return any(gains.is_interpolated(contender.cell) for contender in self.ranking.shown)
 
     def is_reference(self, contender: Contender) -> bool:
         return self.reference is not None and contender.gain is None
 
     @property
+    def starred(self) -> Contender | None:
+        """The method with the mark `BEST`; None if there is no other to rank it against."""
+        return self.ranking.best if self.ranking.second else None
+
+    @property
     def featured(self) -> Contender:
-        """The method whose video is shown: the best one other than the reference, if there is one."""
-        ranked = self.ranking.ranked
-        return next((each for each in ranked if not self.is_reference(each)), ranked[0])
+        """The method whose video is shown beside bicubic: the best one, unless that is bicubic."""
+        shown = self.ranking.shown
+        return next((each for each in shown if each.cell.network != "bicubic"), shown[0])
 
     def advice(self) -> str:
-        """One sentence on which method to use. It claims no lead that is not significant."""
+        """Sentences on the best method, and on any faster one or reference to consider instead."""
         ranking = self.ranking
-        chosen = ranking.recommended
-        name = _name(chosen)
-        score = answer.with_unit(ranking.metric, ranking.metric.write(chosen.value))
-        if len(ranking.ranked) == 1:
-            return f"Only {name} was tested, and it scores {score}."
-        gain = chosen.gain if self.reference else None
-        if gain is None:
-            merit = f"scores {score}"
-        else:
-            merit = f"is {ranking.amount(gain.mean)} better than {self.reference}"
-        if chosen is not ranking.best:
-            return (
-                f"Use {name}: it {self._merit_of_faster(chosen, score)}, and comes within "
-                f"{ranking.amount(ranking.best.value - chosen.value)} of the best method in "
-                f"{ranking.share_of_time:.0%} of its time."
+        sentences = [self._verdict(), *ranking.remarks()]
+        faster = ranking.recommended
+        if faster is not ranking.best:
+            sentences.append(
+                f"If time matters, {_name(faster)} comes within "
+                f"{ranking.amount(ranking.best.value - faster.value)} in "
+                f"{ranking.share_of_time:.0%} of the time."
             )
-        if self.is_reference(chosen):
+        return " ".join(sentences)
+
+    def _verdict(self) -> str:
+        """One sentence on the best method. It claims no lead that is not significant."""
+        ranking = self.ranking
+        best = ranking.best
+        name = _name(best)
+        score = answer.with_unit(ranking.metric, ranking.metric.write(best.value))
+        if len(ranking.shown) == 1:
+            return f"Only {name} was tested, and it scores {score}."
+        if self.is_reference(best):
             return f"Use {name}: no other method scored better."
-        if needed := ranking.too_few_clips:
-            return f"{name} leads and {merit}, but a firm answer takes at least {needed}."
+        gain = best.gain if self.reference else None
+        leads = "leads" if ranking.second else "is the only method trained here,"
+        merit = f"scores {score}"
+        if gain:
+            amount = ranking.amount(gain.mean)
+            if (gain.mean < 0) == ranking.metric.higher:
+                return f"{name} {leads} but is {amount} worse than {self.reference}."
+            merit = f"is {amount} better than {self.reference}"
+        if ranking.too_few_clips:
+            return f"{name} {leads} and {merit}, but a firm answer takes at least {ranking.needs}."
         if gain and gain.verdict != "better":
-            clips = counted(gain.videos, f"test {gain.sample}")
-            return f"{name} leads and {merit}, but that gain is not significant on {clips}."
+            evidence = counted(gain.videos, f"test {gain.sample}")
+            if best.seeds:
+                evidence += f" and {best.seeds.n} seeds"
+            return f"{name} {leads} and {merit}, but that gain is not significant on {evidence}."
+        if ranking.second is None:
+            return f"{name} {leads} and {merit}."
+        if ranking.lacks_seeds:
+            return (
+                f"{name} leads and {merit}. With one seed, its lead over other trained methods is "
+                "not significant."
+            )
         if ranking.level:
             rivals = briefly(ranking.level)
             return f"Use {name}: it {merit}, though its lead over {rivals} is not significant."
-        return f"Use {name}: it {merit}, and beats every other method tested."
-
-    def _merit_of_faster(self, chosen: Contender, score: str) -> str:
-        """Describe what a faster, recommended method achieves: its gain, if that is significant."""
-        if self.reference and chosen.gain and chosen.gain.verdict == "better":
-            return f"is {self.ranking.amount(chosen.gain.mean)} better than {self.reference}"
-        return f"scores {score}"
+        others = "trained here" if ranking.apart else "tested"
+        return f"Use {name}: it {merit}, and beats every other method {others}."
 
 
 def _name(contender: Contender) -> str:
@@ -109,18 +135,29 @@ class Entry:
     is_best: bool
     shade: int
 
+    @property
+    def deviation(self) -> float | None:
+        """The standard deviation of the figure over the seeds, if there are several."""
+        return self.contender.seeds.deviation if self.contender.seeds else None
+
 
 @dataclass(frozen=True)
 class Row:
     """A method, with an entry for each column; None where it has no score.
 
-    `key` is its name in params.yaml, followed by the number of seeds if there are several.
+    `key` is its name in params.yaml, followed by the number of seeds if there are several. A row
+    that `is_apart` is a reference, and is ranked in no column. `other_budget` has the respects in
+    which it was not trained like the methods that it is ranked against. `note` says how it differs
+    from its paper.
     """
 
     method: str
     key: str
     words: titles.Label
     entries: tuple[Entry | None, ...]
+    is_apart: bool = False
+    other_budget: tuple[str, ...] = ()
+    note: str = ""
 
 
 @dataclass(frozen=True)
@@ -134,6 +171,17 @@ class Summary:
     @property
     def corpora(self) -> list[str]:
         return list(dict.fromkeys(column.ranking.pair.corpus for column in self.columns))
+
+    @property
+    def groups(self) -> list[tuple[str, list[Row]]]:
+        """The ranked rows under no heading, and then the references, if any, under `REFERENCES`."""
+        ranked = [row for row in self.rows if not row.is_apart]
+        apart = [row for row in self.rows if row.is_apart]
+        return [("", ranked), (REFERENCES, apart)] if apart else [("", ranked)]
+
+    def spread(self, entry: Entry) -> str:
+        """What follows the `text` of a mean over seeds, such as ` ± 0.03`; else empty."""
+        return "" if entry.deviation is None else f" ± {self.metric.write(entry.deviation)}"
 
     @property
     def caption(self) -> str:
@@ -151,19 +199,41 @@ class Summary:
         corpus = column.ranking.pair.corpus
         return f"{corpus}: {column.title}" if len(self.corpora) > 1 else column.title
 
+    def _interpolation(self) -> str:
+        """Say which methods follow the shared interpolator; empty if none does."""
+        columns = [column for column in self.columns if column.has_interpolator]
+        exceptions: dict[str, None] = {}
+        for column in columns:
+            own = [each for each in column.ranking.shown if not gains.is_interpolated(each.cell)]
+            exceptions |= dict.fromkeys(each.words.name or each.method for each in own)
+        but = f" but {briefly(list(exceptions))}" if exceptions else ""
+        return f"all methods{but} follow one shared interpolator" if columns else ""
+
     def legend(self, untested: str = "empty") -> dict[str, str]:
         """The marks and words that the table uses, each with its meaning.
 
         `untested` is what the table shows where a method has no score.
         """
         meanings = {}
-        if any(len(column.ranking.ranked) > 1 for column in self.columns):
+        if any(column.starred for column in self.columns):
             meanings[BEST] = "the best mean score of its column"
-        others = dict.fromkeys(str(column.reference) for column in self.columns if column.mark)
+            if any(column.starred and column.ranking.apart for column in self.columns):
+                meanings[BEST] += ", among the methods trained here if it has any"
+            if all(column.ranking.apart for column in self.columns):
+                meanings[BEST] = "the best mean score among the methods trained here"
+        if any(entry and entry.deviation is not None for row in self.rows for entry in row.entries):
+            meanings["±"] = "the standard deviation over seeds"
+        if any(row.other_budget for row in self.rows):
+            meanings[lineup.OTHER_BUDGET] = "not trained like the methods that it is ranked against"
+        bases = dict.fromkeys(column.reference for column in self.columns if column.mark)
+        others = [name for name in bases if name]
         if others:
             meanings[OTHER_REFERENCE] = (
                 f"over {' or '.join(others)}, because bicubic cannot restore dropped frames"
             )
+        if interpolation := self._interpolation():
+            said = (meanings.get(OTHER_REFERENCE), interpolation)
+            meanings[OTHER_REFERENCE] = "; ".join(filter(None, said))
         if any(column.reference for column in self.columns):
             meanings["without + or −"] = f"the {self.metric.label} itself"
         if any(None in row.entries for row in self.rows):
@@ -180,48 +250,80 @@ def summaries(params: Params, cells: Sequence[Cell]) -> list[Summary]:
     `cells` come from `results.current`. Methods are ordered by the first column that has them, and
     by their rank there. The references come last.
     """
-    tables = []
-    for rankings in answer.by_metric(params, cells, fewest=1):
-        columns = tuple(_column(params, ranking, cells) for ranking in rankings)
-        tables.append(Summary(rankings[0].metric, columns, _rows(columns)))
-    return tables
+    return [_summary(params, each, cells) for each in answer.by_metric(params, cells, fewest=1)]
+
+
+def alternatives(params: Params, cells: Sequence[Cell]) -> list[Summary]:
+    """The tables that a reader can switch to; see `answer.by_perceptual_metric`."""
+    return [_summary(params, each, cells) for each in answer.by_perceptual_metric(params, cells)]
+
+
+def how_trained(
+    params: Params, cells: Sequence[Cell], tables: Sequence[Summary]
+) -> list[trainings.Row]:
+    """How each trained method with results was trained, with the marks that it has in `tables`."""
+    other_budgets: dict[str, tuple[str, ...]] = {}
+    for table in tables:
+        other_budgets |= {row.method: row.other_budget for row in table.rows if row.other_budget}
+    return trainings.rows(Lineup(params), cells, other_budgets)
+
+
+def _summary(params: Params, rankings: Sequence[Answer], cells: Sequence[Cell]) -> Summary:
+    columns = tuple(_column(params, ranking, cells) for ranking in rankings)
+    return Summary(rankings[0].metric, columns, _rows(columns))
 
 
 def _column(params: Params, ranking: Answer, cells: Sequence[Cell]) -> Column:
     base = gains.reference(params, ranking.pair, cells, ranking.metric.name)
     title = titles.of_degradation(params, ranking.pair.degradation)
     # Without a common clip, a method has no paired difference from the reference.
-    has_gains = sum(contender.gain is None for contender in ranking.ranked) == 1
-    is_compared = base is not None and has_gains and len(ranking.ranked) > 1
+    has_gains = sum(contender.gain is None for contender in ranking.shown) == 1
+    is_compared = base is not None and has_gains and len(ranking.shown) > 1
     return Column(title, ranking, gains.name_of(base, params) if base and is_compared else None)
 
 
 def _rows(columns: Sequence[Column]) -> tuple[Row, ...]:
-    contenders: dict[str, Contender] = {}
-    references = set()
+    contenders: dict[str, list[Contender]] = {}
+    ranked: set[str] = set()
+    bases = set()
     largest = 0.0
     for column in columns:
-        for contender in column.ranking.ranked:
-            contenders.setdefault(contender.method, contender)
+        ranked.update(contender.entrant.name for contender in column.ranking.ranked)
+        for contender in column.ranking.shown:
+            contenders.setdefault(contender.entrant.name, []).append(contender)
             if column.is_reference(contender):
-                references.add(contender.method)
+                bases.add(contender.entrant.name)
             elif column.reference and contender.gain:
                 largest = max(largest, abs(contender.gain.mean))
     rows = []
-    for method in sorted(contenders, key=lambda method: method in references):
-        entries = tuple(_entry(column, method, largest) for column in columns)
-        rows.append(Row(method, contenders[method].label, contenders[method].words, entries))
+    for name in sorted(contenders, key=lambda name: (name not in ranked, name in bases)):
+        first = contenders[name][0]
+        aspects: dict[str, None] = {}
+        for contender in contenders[name]:
+            aspects |= dict.fromkeys(contender.other_budget)
+        seeds = max(each.seeds.n if each.seeds else 1 for each in contenders[name])
+        methods = {contender.method for contender in contenders[name]}
+        row = Row(
+            method=name,
+            key=lineup.label(first.method if len(methods) == 1 else first.entrant.key, seeds),
+            words=first.words,
+            entries=tuple(_entry(column, name, largest) for column in columns),
+            is_apart=name not in ranked,
+            other_budget=tuple(aspects),
+            note=first.entrant.note,
+        )
+        rows.append(row)
     return tuple(rows)
 
 
-def _entry(column: Column, method: str, largest: float) -> Entry | None:
-    """A method's entry in a column, shaded relative to the table's `largest` gain or loss."""
+def _entry(column: Column, name: str, largest: float) -> Entry | None:
+    """An entrant's entry in a column, shaded relative to the table's `largest` gain or loss."""
     ranking = column.ranking
     metric = ranking.metric
-    contender = next((each for each in ranking.ranked if each.method == method), None)
+    contender = next((each for each in ranking.shown if each.entrant.name == name), None)
     if contender is None:
         return None
-    is_best = contender is ranking.best and len(ranking.ranked) > 1
+    is_best = contender is column.starred
     if column.reference is None or contender.gain is None:
         return Entry(contender, metric.write(contender.value), False, is_best, 0)
     change = contender.gain.mean

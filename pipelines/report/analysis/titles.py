@@ -143,8 +143,6 @@ def label(result: Restored, params: Params | None = None) -> Label:
 
     Without `params`, the options are those of the profile of that name that comes with vsr.
     """
-    if result.network not in NETWORKS:
-        return Label()
     own = _label(result.network, options_of(result, params), result.weights)
     return _with_tuning(own, params, result.method) if params else own
 
@@ -154,21 +152,29 @@ def of_method(params: Params, method: str) -> str:
     entry = params.tested[method]
     if isinstance(entry, External):
         return ""
-    options = params.methods[entry.method][entry.profile].options
+    options = params.profile_of(method).options
     own = _label(entry.method, options, getattr(entry, "weights", None))
     return str(_with_tuning(own, params, method))
 
 
 def _with_tuning(own: Label, params: Params, method: str) -> Label:
-    """Tell a fine-tuned baseline from that baseline, as in `Lite, tuned for x264 at CRF 25`."""
+    """Tell a fine-tuned baseline from that baseline, as in `Lite, tuned for x264 at CRF 25`.
+
+    A method of a comparison has the name that its paper gives it.
+    """
+    compared = params.compared.get(method)
+    if compared and compared.title != compared.method:
+        return Label(compared.title, own.tags)
     entry = params.experiments.get(method)
-    if not own.name or entry is None or entry.degradation not in params.recipes:
+    if not own.name or entry is None or not params.recipes.keys() >= {*entry.degradations}:
         return own
     start = params.baselines.get(entry.start)
-    trains = params.methods[entry.method][entry.profile].training is not None
+    trains = params.profile_of(method).training is not None
     if start is None or start.method != entry.method or not trains:
         return own
-    words = re.sub(r", ×[^,]*$", "", of_degradation(params, entry.degradation))
+    if len(entry.degradations) > 1:
+        return Label(f"{own.name}, tuned for {len(entry.degradations)} degradations", own.tags)
+    words = re.sub(r", ×[^,]*$", "", of_degradation(params, entry.degradations[0]))
     if words.startswith(("Anisotropic", "Bicubic", "Half", "Random")):
         words = words[0].lower() + words[1:]
     return Label(f"{own.name}, tuned for {words}", own.tags)

@@ -12,7 +12,7 @@ from rich.text import Text
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import answer, footage_ranking, summary
-from pipelines.report.analysis.tables import Entry, Place, Row, Table, named, suite
+from pipelines.report.analysis.tables import REFERENCES, Entry, Place, Row, Table, named, suite
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.papers import verdicts
 from pipelines.report.render import rankings
@@ -32,7 +32,11 @@ def markdown(table: Table) -> str:
             unit = f", {escape(metric.unit)}" if metric.unit else ""
             column = f"{escape(metric.label)} ({escape(pair.protocol)}){unit}"
             header.append(f"{words}<br>{escape(pair.label)}<br>{column}")
-    rows = [_markdown_row(row, len(table.metrics)) for row in table.shown]
+    rows = []
+    for heading, group in table.sections:
+        if heading:
+            rows.append([f"*{heading}*", *[""] * (len(header) - 1)])
+        rows += [_markdown_row(row, len(table.metrics)) for row in group]
     text = grid(header, rows, len(header) - 1)
     footer = [
         f"<sup>{number}</sup> {escape(note)}<br>" for number, note in enumerate(table.notes, 1)
@@ -46,7 +50,7 @@ def markdown(table: Table) -> str:
 
 def _markdown_row(row: Row, metrics: int) -> list[str]:
     """The cells of a method's row: its name, then `metrics` values for each test pair."""
-    lines = [escape(line) for line in (row.title, row.name, row.detail, row.tag) if line]
+    lines = [escape(line) for line in (row.title, row.key, row.detail, row.note, row.tag) if line]
     lines[0] += _superscripts(row.notes)
     cells = ["<br>".join(lines)]
     for place in row.places:
@@ -61,7 +65,7 @@ def _markdown_row(row: Row, metrics: int) -> list[str]:
 def _markdown_value(entry: Entry) -> str:
     """A marked value, above its published figure if it has one."""
     marked = {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": entry.text}
-    text = marked[entry.mark] + _superscripts(entry.notes)
+    text = marked[entry.mark] + entry.spread + _superscripts(entry.notes)
     published = entry.published
     if published is None:
         return text
@@ -120,12 +124,16 @@ def _footer(table: Table, metrics: int) -> list[str]:
     """
     rows, pairs = table.shown, table.scored_pairs
     footer = [f"[{number}] {table.notes[number - 1]}" for number in _notes_of(rows, pairs, metrics)]
-    warnings = named((row.name, [row.tag]) for row in rows)
+    if references := [row.key for row in rows if row.is_reference]:
+        footer.append(f"{REFERENCES}: {', '.join(references)}")
+    if table.legend:
+        footer.append(table.legend)
+    warnings = named((row.key, [row.tag, row.note]) for row in rows)
     if warnings:
         footer.append(warnings)
     reasons = []
     for row in rows:
-        reasons.append((row.name, [row.places[index].missing for index in pairs]))
+        reasons.append((row.key, [row.places[index].missing for index in pairs]))
     missing = named(reasons)
     if missing:
         footer.append(f"– {missing}")
@@ -151,7 +159,7 @@ def _columns(table: Table, rows: Sequence[Row], pairs: Sequence[int], metrics: i
     for row in rows:
         lines = [
             *textwrap.wrap(row.title, _LONGEST_NAME),
-            f"  {row.name}" if row.title else row.name,
+            f"  {row.key}" if row.title else row.key,
         ]
         names.append(Text("\n".join(lines) + _brackets(row.notes)))
     columns = [
@@ -176,7 +184,7 @@ def _place(place: Place, metrics: int) -> Text:
 def _entry(entry: Entry) -> Text:
     text = Text(entry.text, {"best": "bold", "second": "underline", "": ""}[entry.mark])
     printed = entry.published
-    beside = _brackets(entry.notes)
+    beside = entry.spread + _brackets(entry.notes)
     if printed:
         beside += f" ({printed.sign} {printed.text}){_brackets(printed.notes)}"
     return text.append(beside, style="not bold not underline")
@@ -247,7 +255,7 @@ def show_rankings(params: Params, cells: Sequence[Cell], console: Console) -> No
 
 
 def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> None:
-    """Print the best methods for the user's footage, and the table of gains."""
+    """Print the best methods for the user's footage, how each was trained, and the table of gains."""
     for_footage = footage_ranking.answers(params, cells)
     summaries = summary.summaries(params, cells)
     all_rankings = [item.found for item in for_footage]
@@ -259,6 +267,9 @@ def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> Non
         console.print()
     for item in for_footage:
         console.print(footage_ranking.terminal(item, console.width))
+        console.print()
+    if trained := summary.how_trained(params, cells, summaries):
+        console.print(summary_table.how_trained(trained))
         console.print()
     for table in summaries:
         console.print(summary_table.terminal(table, console.width))

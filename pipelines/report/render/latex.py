@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, LOSSY, MISALIGNED
+from pipelines.report.analysis import trainings
 from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
 from pipelines.report.analysis.titles import with_key
 from pipelines.report.render import latex_text
 from pipelines.report.render.latex_text import escape
+from pipelines.restoring.any_rate import INTERPOLATED
+
+_OTHER_BUDGET = "not trained like the other methods"
 
 _MARKS = {
     PARTIAL: r"$^\dagger$",
@@ -14,6 +20,7 @@ _MARKS = {
     MISALIGNED: r"$^\ast$",
     FAILED_TRAINING: r"$^\S$",
     LEAKED: r"$^\P$",
+    _OTHER_BUDGET: r"$^\diamond$",
 }
 
 
@@ -42,25 +49,45 @@ def latex(table: Table) -> str:
         row(*titles),
         " ".join(rules),
         row("Method", *headings * len(pairs)),
-        r"\midrule",
     ]
     used_caveats = set()
-    for shown in table.shown:
-        caveats = _caveats(shown)
-        used_caveats.update(caveats)
-        cells = [
-            escape(with_key(shown.title, shown.name))
-            + "".join(_MARKS[caveat] for caveat in caveats)
-        ]
-        for index in pairs:
-            cells += [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
-        lines.append(row(*cells))
+    for heading, section in table.sections:
+        lines.append(r"\midrule")
+        if heading:
+            lines.append(row(rf"\emph{{{heading}}}", *[""] * span * len(pairs)))
+        for shown in section:
+            caveats = _caveats(shown)
+            used_caveats.update(caveats)
+            marks = "".join(_MARKS[caveat] for caveat in caveats)
+            cells = [escape(with_key(shown.title, shown.key)) + marks]
+            for index in pairs:
+                cells += [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
+            lines.append(row(*cells))
     caption = f"{escape(table.title.rstrip('.'))}."
     for caveat, mark in _MARKS.items():
         if caveat in used_caveats:
             caption += f" {mark}: {caveat}."
     caption += "".join(f" {escape(reason)}." for reason in _notes_on_values(table))
+    remarks = [f"{each.title or each.key}: {each.note}." for each in table.shown if each.note]
+    for remark in filter(None, [*remarks, *_interpolation(table), table.legend]):
+        caption += f" {escape(remark)}"
     return floating(table.key, caption, "l" + "c" * span * len(pairs), lines)
+
+
+def how_trained(table: Table, trained: Sequence[trainings.Row]) -> str:
+    """Render how the rows of a suite were trained as a LaTeX `table`; empty if none was."""
+    by_name = {each.entrant.name: each for each in trained}
+    lines = []
+    for shown in table.shown:
+        if shown.name in by_name:
+            name = with_key(shown.title, shown.key)
+            texts = (name, *by_name[shown.name].cells(), ", ".join(shown.other_budget) or "–")
+            lines.append(row(*map(escape, texts)))
+    if not lines:
+        return ""
+    header = [row("Method", *trainings.COLUMNS, "Other budget in"), r"\midrule"]
+    caption = escape(f"How each method was trained. {trainings.LEGEND}")
+    return floating(f"{table.key}-training", caption, "llrrlrrl", header + lines)
 
 
 def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
@@ -101,11 +128,23 @@ def _notes_on_values(table: Table) -> list[str]:
     return [table.notes[number - 1].rstrip(".") for number in sorted(numbers)]
 
 
+def _interpolation(table: Table) -> list[str]:
+    """A sentence for each test pair on which methods follow the shared interpolator."""
+    numbers = {n for n, note in enumerate(table.notes, 1) if note.startswith(INTERPOLATED)}
+    sentences = []
+    for index, pair in enumerate(table.pairs):
+        scored = [each for each in table.shown if each.places[index].entries]
+        own = [each for each in scored if numbers.isdisjoint(each.notes + each.places[index].notes)]
+        if len(own) < len(scored):
+            but = f" but {', '.join(each.title or each.key for each in own)}" if own else ""
+            sentences.append(f"On {pair.label}, all methods{but} follow one shared interpolator.")
+    return sentences
+
+
 def _caveats(row: Row) -> list[str]:
     """The keys of `_MARKS` that apply to a row."""
-    return [
-        caveat for caveat in _MARKS if caveat in row.caveats or (caveat == PARTIAL and row.partial)
-    ]
+    applies = {PARTIAL: row.partial, _OTHER_BUDGET: bool(row.other_budget)}
+    return [caveat for caveat in _MARKS if caveat in row.caveats or applies.get(caveat)]
 
 
 def row(*cells: str) -> str:
@@ -119,4 +158,5 @@ def _heading(metric: Heading) -> str:
 
 def _value(entry: Entry) -> str:
     text = escape(entry.text)
-    return {"best": rf"\textbf{{{text}}}", "second": rf"\underline{{{text}}}", "": text}[entry.mark]
+    marked = {"best": rf"\textbf{{{text}}}", "second": rf"\underline{{{text}}}", "": text}
+    return " ".join(filter(None, (marked[entry.mark], escape(entry.spread))))

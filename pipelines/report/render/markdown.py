@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from pipelines.report.analysis import facts, footage_ranking, titles
+from pipelines.report.analysis import facts, footage_ranking, titles, trainings
 from pipelines.report.analysis.recipes import Item
 from pipelines.report.render import claims, formats, markdown_text, summary
 from pipelines.report.render.markdown_text import escape
@@ -20,6 +20,7 @@ def markdown(content: Content) -> str:
         _opening,
         _outdated,
         _summaries,
+        _trainings,
         _claims,
         _own_footage,
         _suites,
@@ -71,7 +72,20 @@ def _summaries(content: Content) -> list[str]:
         parts += summary.markdown(table)
     if content["sentence"]:
         parts.append(_paragraph(f"{content['small_networks']} {content['sentence']}"))
+    for table in content["alternatives"]:
+        parts += summary.markdown(table, is_alternative=True)
     return parts
+
+
+def _trainings(content: Content) -> list[str]:
+    if not content["how_trained"]:
+        return []
+    rows = []
+    for row in content["how_trained"]:
+        lines = filter(None, (row.words.name, row.key, row.mark))
+        rows.append(["<br>".join(map(escape, lines)), *map(escape, row.cells())])
+    table = markdown_text.grid(["Method", *trainings.COLUMNS], rows, len(trainings.FIGURES))
+    return ["## How each method was trained\n", table, _paragraph(trainings.LEGEND)]
 
 
 def _claims(content: Content) -> list[str]:
@@ -107,6 +121,8 @@ def _suites(content: Content) -> list[str]:
             "Means over the clips. The best value is **bold**, "
             "the second-best <ins>underlined</ins>."
         )
+        if suite.legend:
+            legend += f" {suite.legend}"
         if suite.published:
             legend += " The published figure is below a value: = in the same setting, ≠ in another."
         parts += [formats.markdown(suite), legend + "\n"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import re
+import shutil
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -23,13 +24,15 @@ from pipelines.report.analysis import (
     facts,
     families,
     footage_ranking,
+    lineup,
     outdated,
     overview,
-    statistics,
     summary,
     tables,
     titles,
 )
+from pipelines.report.analysis import trainings as training_table
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.papers import verdicts
 from pipelines.report.render import (
     charts,
@@ -42,7 +45,7 @@ from pipelines.report.render import (
     templates,
 )
 from pipelines.report.render import claims as claim_tables
-from pipelines.report.render.latex import latex
+from pipelines.report.render.latex import how_trained, latex
 from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
 from pipelines.report.viewers import preferences
@@ -86,6 +89,8 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
         )
         if by_run:
             (out / _CURVES).write_text(json.dumps(by_run, sort_keys=True))
+        if spent := training_table.spent(params, current(cells)):
+            (out / training_table.SPENT).write_text(json.dumps(spent, sort_keys=True))
     return cells
 
 
@@ -152,8 +157,8 @@ def write(
 ) -> None:
     """Write all files of the report into the folder `out`. The same inputs give the same bytes.
 
-    The files are index.html, report.md, results.csv, `latex/`, `charts/` and `dvc/`. Claims add
-    claims.csv, claims.tex and claims.svg. Outdated results are left out of the tables, and are
+    The files are index.html, report.md, results.csv, `latex/`, `charts/` and `dvc/`. Trainings add
+    training.csv. Claims add claims.csv, claims.tex and claims.svg. Outdated results are left out of the tables, and are
     listed in a section of their own and in outdated.csv. Missing and inapplicable results are shown
     as such.
 
@@ -212,6 +217,13 @@ def write(
     for table in content["suites"]:
         if table.shown:
             _write(out / "latex" / f"{table.key}.tex", latex_comments + latex(table))
+        if of_trainings := how_trained(table, content["how_trained"]):
+            _write(out / "latex" / f"{table.key}-training.tex", of_trainings)
+    if content["how_trained"]:
+        _write(out / "training.csv", training_table.as_csv(content["how_trained"]))
+    for film in content["links_videos"]:
+        (out / pictures.LINKED).mkdir(exist_ok=True)
+        shutil.copyfile(film.linked, out / film.video)
     if stale:
         _write(out / "outdated.csv", outdated.as_csv(stale))
     if content["claims"]:
@@ -243,8 +255,12 @@ def _content(
     colour_of = colours.of_methods(params)
     pairs = tables.tested_pairs(params)
     styles = charts.series(methods, set(), colour_of)
-    applicable = [cell for cell in cells if cell.applicable]
+    entrants = Lineup(params)
+    applicable = _without_unscored_options(params, [cell for cell in cells if cell.applicable])
     tested = [(pair, tables.on_pair(applicable, pair)) for pair in pairs]
+    # A chart has one point for all the seeds of a method.
+    merged = entrants.merged(applicable)
+    charted = [(pair, tables.on_pair(merged, pair)) for pair in pairs]
     groups = answer.by_metric(params, cells)
     rankings = groups[0] if groups else []
     # A pair that several metrics rank is charted by the first of them.
@@ -252,17 +268,18 @@ def _content(
     for ranking in itertools.chain(*groups):
         leading.setdefault(ranking.pair, ranking.metric)
     judged = verdicts.of_results(params, cells)
-    costly = _cost_charts(tested, styles, leading)
+    costly = _cost_charts(charted, styles, leading)
     costs = facts.costs(methods, cells)
     findings = claims.findings(params, cells)
     run = facts.behind(params, cells)
     summaries = summary.summaries(params, cells)
-    films, featured = _films(params, summaries)
+    alternatives = summary.alternatives(params, cells)
+    films, featured = _films(params, [*summaries, *alternatives])
     suites = [tables.suite(params, key, cells) for key in params.suites]
     sections = []
     for index, album in enumerate(pictures.albums(tested, params=params, featured=featured)):
         pair, pair_cells = tested[index]
-        sections.append(_section(f"pair-{index}", params, pair, pair_cells, cells, styles, album))
+        sections.append(_section(f"pair-{index}", entrants, pair, pair_cells, cells, styles, album))
     with_scores = {cell.method for cell in applicable}
     return {
         "about": answer.QUESTION,
@@ -278,7 +295,14 @@ def _content(
         "answers": rankings,
         "answer_groups": groups,
         "summaries": summaries,
+        "alternatives": alternatives,
         "films": films,
+        "links_videos": [film for film in itertools.chain(*films) if film and film.linked],
+        "how_trained": summary.how_trained(params, cells, summaries),
+        "training_columns": training_table.COLUMNS,
+        "training_figures": training_table.FIGURES,
+        "training_legend": training_table.LEGEND,
+        "budget_mark": lineup.mark,
         "colours": colour_of,
         "method_titles": {cell.method: titles.title(cell, params) for cell in cells},
         "degradation_titles": {
@@ -306,8 +330,8 @@ def _content(
         },
         "costly": costly,
         "leading": _pop_leading_chart(rankings, costly),
-        "perceived": _perception_charts(tested, styles),
-        "robust": _robustness_charts(params, cells, styles),
+        "perceived": _perception_charts(charted, styles),
+        "robust": _robustness_charts(params, merged, styles),
         "shown": sections,
         "styles": [style for style in styles if style.method in with_scores],
         "elsewhere": facts.elsewhere(params, methods, cells),
@@ -322,6 +346,25 @@ def _content(
         "human": facts.human,
         "duration": facts.duration,
     }
+
+
+def _without_unscored_options(params: Params, cells: Sequence[Cell]) -> list[Cell]:
+    """The results without the optional metrics that none has a value of, so that no column is empty.
+
+    The tables of suites and results.csv say why these metrics were skipped.
+    """
+    scored: set[str] = set()
+    for cell in cells:
+        scored.update(cell.lead.metrics)
+    shown = []
+    for cell in cells:
+        unscored = set(params.tests.corpora[cell.corpus].optional or ()) - scored
+        protocols = {}
+        for name, scores in cell.protocols.items():
+            skipped = {key: why for key, why in scores.skipped.items() if key not in unscored}
+            protocols[name] = scores.model_copy(update={"skipped": skipped})
+        shown.append(cell.model_copy(update={"protocols": protocols}))
+    return shown
 
 
 def _films(
@@ -509,7 +552,7 @@ def _robustness_charts(
 
 def _section(
     anchor: str,
-    params: Params,
+    entrants: Lineup,
     pair: tables.Pair,
     pair_cells: Sequence[Cell],
     cells: Sequence[Cell],
@@ -521,6 +564,7 @@ def _section(
     `pair_cells` are its applicable results, and `cells` those on all pairs. `anchor` is the prefix
     of the section's ids.
     """
+    params = entrants.params
     methods = [style.method for style in styles]
     scored_clips: set[str] = set()
     for cell in pair_cells:
@@ -543,7 +587,7 @@ def _section(
         tables.missing(params, pair, cells),
         [style for style in styles if style.method in frames],
         album,
-        overview.overviews(pair, methods, pair_cells, statistics.replicates(params)),
-        tables.clip_tables(pair, methods, pair_cells, tables.shown_metrics(params, pair)),
+        overview.overviews(entrants, pair, methods, pair_cells),
+        tables.clip_tables(entrants, pair, methods, pair_cells, tables.shown_metrics(params, pair)),
         _drawn(drawn),
     )

@@ -36,7 +36,9 @@ PICTURES = 6_000_000
 VIDEOS = 1_000_000
 """Maximum total size of the videos in the page's viewers, in bytes."""
 FILMS = 5_000_000
-"""Maximum bytes of the videos beside the table of gains. The first is shown at any size."""
+"""Maximum bytes of the videos beside the table of gains that the page embeds. It links the rest."""
+LINKED = "videos"
+"""The folder of the report with the videos that the page links."""
 COVERED = 32
 """Difference from LR, in 8-bit levels, at which a pixel of a hallucination map is fully red."""
 
@@ -191,19 +193,22 @@ def highlight(pair: Pair, cells: Sequence[Cell], params: Params | None = None) -
 class Film:
     """A result's sample video, with `stills` of its first two panes: bicubic and restored.
 
-    `video` is a data URI. It is empty if the result has no video, or if that `is_too_large`.
+    `video` is a data URI, or empty if the result has no video. If the page has no room for it, it
+    is a path in the report instead, to which the file `linked` must be copied.
     The panes of an upright video stand side by side, so that both fit on the first screen.
     """
 
     clip: str
     stills: tuple[Tile, Tile]
     video: str
-    is_too_large: bool
+    linked: Path | None
     is_upright: bool = False
 
 
 def films(cells: Sequence[Cell], params: Params, room: int = FILMS) -> list[Film | None]:
-    """Return each result's sample video, within `room` bytes in all; None without samples.
+    """Return each result's sample video; None without samples.
+
+    The first video is embedded, and the others as long as all fit into `room` bytes.
 
     Raises:
         VSRError: a sample is damaged.
@@ -217,17 +222,19 @@ def films(cells: Sequence[Cell], params: Params, room: int = FILMS) -> list[Film
             continue
         clip = (filmed or list(samples))[0]
         video = _data("video/mp4", (samples[clip] / VIDEO).read_bytes()) if filmed else ""
-        is_too_large = bool(video and made) and len(video) > room
-        if is_too_large:
-            video = ""
-        room -= len(video)
+        linked = None
+        if video and made and len(video) > room:
+            linked = samples[clip] / VIDEO
+            video = f"{LINKED}/{cell.method}-{cell.corpus}-{cell.degradation}.mp4"
+        else:
+            room -= len(video)
         bicubic = Tile("bicubic", _still(samples[clip] / "bicubic.png"), title="Bicubic")
         restored = Tile(
             cell.method, _still(samples[clip] / "restored.png"), title=title(cell, params)
         )
         height, width = read(samples[clip] / "restored.png").shape[:2]
         is_upright = width < min(height, PANE_HEIGHT)
-        made.append(Film(clip, (bicubic, restored), video, is_too_large, is_upright))
+        made.append(Film(clip, (bicubic, restored), video, linked, is_upright))
     return made
 
 

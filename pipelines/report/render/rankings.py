@@ -15,12 +15,13 @@ from rich.text import Text
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Step
-from pipelines.report.analysis import answer, facts, recipes, tables
+from pipelines.report.analysis import answer, facts, lineup, recipes, tables
 from pipelines.report.analysis.answer import Answer, Contender
 from pipelines.report.analysis.statistics import LEVEL
 from pipelines.report.analysis.terminal_table import glossary, terminal_table
 
 BEST, MAYBE_EQUAL, WORSE, RECOMMENDED = "best", "maybe equal", "worse", "recommended"
+REFERENCE = "reference"
 """The words for a method's place on a test pair."""
 
 _WIDE = 120
@@ -64,17 +65,17 @@ def terminal(
 
 
 def _places(ranking: Answer) -> list[tuple[str, Contender]]:
-    """The best, the second-best and the recommended method, each once, as (word, method).
+    """The best, the second-best and the recommended method and the best reference, each once.
 
-    The word is `BEST`, `MAYBE_EQUAL`, `WORSE` or `RECOMMENDED`.
+    Each comes after the word for its place, such as `BEST`. A method without a rival has none.
     """
-    places = [(BEST, ranking.best)]
-    if ranking.second is not ranking.recommended:
-        place = MAYBE_EQUAL if ranking.second.method in ranking.level else WORSE
-        places.append((place, ranking.second))
+    second = ranking.second
+    places = [(BEST if second else "", ranking.best)]
+    if second and second is not ranking.recommended:
+        places.append((MAYBE_EQUAL if second.is_near_best else WORSE, second))
     if ranking.recommended is not ranking.best:
         places.append((RECOMMENDED, ranking.recommended))
-    return places
+    return places + [(REFERENCE, contender) for contender in ranking.apart[:1]]
 
 
 def _table(found: Sequence[Answer], width: int) -> Table:
@@ -93,7 +94,7 @@ def _table(found: Sequence[Answer], width: int) -> Table:
             emphasis = "bold" if place in (BEST, RECOMMENDED) else ""
             gain = answer.gained(ranking.metric, contender.gain) if contender.gain else ""
             cells = [
-                Text(pair_label if place == BEST else ""),
+                Text(pair_label if contender is ranking.best else ""),
                 Text(place, style=emphasis),
                 Text(contender.label, style=emphasis),
                 Text(ranking.metric.write(contender.value)),
@@ -149,7 +150,7 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
     has_reference = []
     for ranking in found:
         places.update(place for place, _ in _places(ranking))
-        has_reference.append(any(contender.gain for contender in ranking.ranked))
+        has_reference.append(any(contender.gain for contender in ranking.shown))
         if ranking.level:
             places.add(MAYBE_EQUAL)
         if ranking.best.cell.timing:
@@ -160,9 +161,12 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
         MAYBE_EQUAL: "its gap to the best method is not significant",
         WORSE: "the runner-up, whose gap to the best method is significant",
         RECOMMENDED: f"faster than the best, and at most {margin} worse",
+        REFERENCE: "the best of the references, which are not ranked",
     }
     if needed := max(ranking.too_few_clips for ranking in found):
         meanings[MAYBE_EQUAL] += f",\nas is every gap on fewer than {needed}"
+    if any(ranking.lacks_seeds for ranking in found):
+        meanings[MAYBE_EQUAL] += ",\nas is every gap between trainings with one seed"
     legend = {place: meaning for place, meaning in meanings.items() if place in places}
     exceptions = tables.named(
         (ranking.pair.degradation, [f"over {ranking.reference}"])
@@ -173,7 +177,7 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
         exceptions = "; ".join(filter(None, (exceptions, "empty without a reference's score")))
     if exceptions:
         legend["gain"] = exceptions
-    legend["±"] = f"{LEVEL:.0%} confidence interval over the clips"
+    legend["±"] = f"{LEVEL:.0%} confidence interval over the videos, and over any seeds"
     if machines:
         legend["time"] = "with priors and adaptation, measured on\n" + "\n".join(sorted(machines))
     return legend
@@ -183,7 +187,7 @@ def caveats(found: Sequence[Answer]) -> list[str]:
     """A sentence for each caveat of a ranked method, such as that its frames were saved lossily."""
     sentences = []
     for ranking in found:
-        for contender in ranking.ranked:
+        for contender in ranking.shown:
             for caveat in tables.caveats_of(contender.cell):
                 sentences.append(f"{contender.label} is {caveat}.")
     return list(dict.fromkeys(sentences))
@@ -192,6 +196,11 @@ def caveats(found: Sequence[Answer]) -> list[str]:
 def _remarks(found: Sequence[Answer]) -> list[str]:
     """The sentences below the table: the methods' caveats, and the first `Answer.undecided`."""
     remarks = caveats(found)
+    marks: dict[str, list[str]] = {}
+    for ranking in found:
+        marks |= {each.label: [lineup.mark(each.other_budget)] for each in ranking.ranked}
+    if marked := tables.named(marks.items()):
+        remarks.append(marked)
     for ranking in found:
         question = ranking.undecided()
         if question:

@@ -184,7 +184,8 @@ def _measure_plain(
 def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale: int) -> Timing:
     """Add the time that a model takes to compute priors of a clip, per restored frame.
 
-    It is measured after a warm-up, on as many frames as it does in `REPEAT_SECONDS`.
+    It is measured after a warm-up, on as many frames as it does in `REPEAT_SECONDS`. The delay
+    grows by the priors of a frame and of all the later ones that the network waits for.
 
     Raises:
         VSRError: the weights of the model cannot be used.
@@ -206,11 +207,13 @@ def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale
             "seconds_p95",
             "seconds_p99",
             "seconds_max",
-            "delay",
             "native_seconds",
         }
     )
     longer = {name: value + seconds for name, value in times.items() if value is not None}
+    if timing.delay is not None:
+        frames_needed = (timing.delay_frames or 0) + 1
+        longer["delay"] = timing.delay + frames_needed * time_scale * seconds
     throughput = timing.throughput and 1 / (1 / timing.throughput + seconds)
     of_all = seconds + (timing.prior_seconds or 0)
     return timing.model_copy(update=longer | {"throughput": throughput, "prior_seconds": of_all})

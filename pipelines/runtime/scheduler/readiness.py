@@ -7,6 +7,7 @@ pipelines.runtime.scheduler.readiness STAGE …`.
 from __future__ import annotations
 
 import json
+import logging
 import sys
 from collections.abc import Iterable, Mapping
 from functools import partial
@@ -26,6 +27,8 @@ from pipelines.support.console import logs
 from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
 
+log = logging.getLogger(__name__)
+
 MISSING = "--missing"
 """As the first argument: print the result of `missing` as JSON."""
 QUICK = "--quick"
@@ -40,7 +43,7 @@ def all_stages(loaded: Params) -> list[str]:
 def check(loaded: Params, stages: Iterable[str]) -> None:
     """Check that the given stages can create their networks, and find their weights and encoders.
 
-    Missing weights are downloaded, except those of metrics.
+    Missing weights are downloaded. Those of metrics are not, unless a comparison chose the metric.
 
     Raises:
         VSRError: some stages cannot run; the message has one sentence per cause.
@@ -128,6 +131,18 @@ def _check_priors_of_baseline(loaded: Params, name: str) -> None:
         assignment.assign(loaded, baseline.prior_names, baseline.method, found.priors)
 
 
+def _download_weights_of_metrics(names: Iterable[str]) -> None:
+    """Download the weights of these metrics. Without them, an optional one is only left out."""
+    from pipelines.evaluation import metrics
+
+    for name in names:
+        try:
+            for needed in metrics.get(name).weights:
+                weights.resolve(needed)
+        except weights.Missing as error:
+            log.warning("%s is left out of the tables: it %s.", name, error.brief)
+
+
 def _check_weights_of_metrics(names: Iterable[str]) -> None:
     """Raise `weights.Missing`, which --skip-missing passes over, if a metric lacks its weights."""
     from pipelines.evaluation import metrics
@@ -180,6 +195,8 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
                 f"set `split` to {' or '.join(sorted(splits))}."
             )
         test = loaded.tests.corpora[name]
+        if f"tests.corpora.{name}" in loaded.expanded.generated:
+            _download_weights_of_metrics(test.metrics)
         left_out = score.unavailable(test.optional or ())
         required = [each for each in test.metrics if each not in left_out]
         _check_weights_of_metrics(required)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import logging
+from collections import defaultdict
 from collections.abc import Mapping
 from itertools import product
 from pathlib import Path
+from statistics import fmean
 
 from pipelines.evaluation import metrics
 from pipelines.evaluation.results import Cell, current
-from pipelines.params import Params, Suite, workspace
+from pipelines.params import Params, workspace
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.tracking import models
 from pipelines.runtime.tracking.aliases import SuiteAlias
@@ -41,7 +43,7 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
     networks = {cell.method: str(cell.run_key) for cell in cells}
     # The networks of DVC's temporary copy are not at the path that an alias would point to.
     moves_aliases = not experiments.is_copy(workspace())
-    leaders = {key: best(suite, cells) for key, suite in params.suites.items()}
+    leaders = {key: best(params, key, cells) for key in params.suites}
     if moves_aliases:
         _register_missing(networks, set(filter(None, leaders.values())), params)
 
@@ -64,6 +66,8 @@ def update(cells: list[Cell], params: Params) -> dict[str, str]:
             alias.remove(f"the results of {key} are outdated")
         elif unranked.intersection(params.suites[key].methods):
             alias.remove(f"no method of {key} is ranked")
+        elif networks.keys() >= set(params.suites[key].methods):
+            alias.remove(f"no ranked network of {key} has a score on all of its test pairs")
     return model_ids
 
 
@@ -106,28 +110,38 @@ def _register_missing(networks: Mapping[str, str], leaders: set[str], params: Pa
         tracking.register_model(run, name, weights.as_posix(), record["sha256"], registered=MODEL)
 
 
-def best(suite: Suite, cells: list[Cell]) -> str | None:
-    """The name of a suite's best method, or None if none qualifies.
+def best(params: Params, key: str, cells: list[Cell]) -> str | None:
+    """The name of the best network of the suite `key`, or None if none qualifies.
 
-    Methods are ranked by the suite's first metric under each corpus's lead protocol, averaged
-    over the suite's (corpus, degradation) pairs. Only those with a value on every pair qualify, and
-    the first wins a tie.
+    The suite's rows are ranked by its first metric under each corpus's lead protocol, averaged over
+    its (corpus, degradation) pairs and over seeds. References are left out as in the report. Only
+    rows with a value on every pair qualify, and the first wins a tie.
+
+    The winner's first seed is returned, since its best seed would be chosen on the test clips. If
+    the winner has another network for each degradation, none is the best.
     """
-    pairs = set(product(suite.corpora, suite.degradations))
+    from pipelines.report.analysis.lineup import Lineup  # slow to import
+
+    suite = params.suites[key]
+    entrants = Lineup(params)
     metric = metrics.get(suite.metrics[0])
-    means: dict[str, float] = {}
-    for method in suite.methods:
-        values = {}
-        for cell in cells:
-            pair = cell.corpus, cell.degradation
-            is_ranked = cell.applicable and cell.competes
-            if cell.method == method and pair in pairs and is_ranked and cell.lead_protocol:
-                value = cell.protocols[cell.lead_protocol].metrics.get(metric.name)
-                if value is not None:
-                    values[pair] = value
-        if pairs and values.keys() == pairs:
-            means[method] = sum(values[pair] for pair in sorted(pairs)) / len(pairs)
+    pairs = list(product(suite.corpora, suite.degradations))
+    values: dict[str, list[float]] = defaultdict(list)
+    networks: dict[str, set[str]] = defaultdict(set)
+    for pair in pairs:
+        for outcome in entrants.outcomes(suite.methods, cells, *pair):
+            value = outcome.value(str(outcome.cell.lead_protocol), metric.name)
+            if value is not None:
+                values[outcome.entrant.name].append(value)
+                networks[outcome.entrant.name].add(outcome.cell.method)
+    scored = [each for each in entrants.entrants(suite.methods) if each.name in values]
+    references = entrants.references(scored, [key])
+    means = {}
+    for entrant in scored:
+        if entrant.name not in references and len(values[entrant.name]) == len(pairs):
+            means[entrant.name] = fmean(values[entrant.name])
     if not means:
         return None
     choose = max if metric.higher_is_better else min
-    return choose(means, key=means.__getitem__)
+    winners = networks[choose(means, key=means.__getitem__)]
+    return winners.pop() if len(winners) == 1 else None

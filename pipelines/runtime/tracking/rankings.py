@@ -2,6 +2,10 @@
 
 Each evaluation gets its gain over bicubic and its rank twice: as metrics for charts and searches,
 and as tags in words for the table, where MLflow would print every digit of a metric and no unit.
+Further tags say how its network was trained.
+
+Every seed of a method is a run, and all have the gain and the rank of their mean. The views of the
+best methods and of suites show only the first.
 """
 
 from __future__ import annotations
@@ -14,8 +18,9 @@ from itertools import product
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params, Suite
-from pipelines.report.analysis import gains, tables, titles
+from pipelines.report.analysis import gains, summary, tables, titles, trainings
 from pipelines.report.analysis.gains import Gain
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.runtime import tracking
 from pipelines.runtime.branches import Branch
 from pipelines.runtime.tracking import crops, membership, model_registry, views
@@ -30,8 +35,20 @@ DEGRADATION = "Degradation"
 MINIATURE = "Miniature"
 """The tag that says `yes` or `no`. A view without miniatures would else leave that to a guess."""
 
+BUDGET = "Budget"
+"""The tag that marks a network which was not trained like those that it is ranked against."""
+
+SEEDS, NOTE = "Seeds", "Note"
+"""The tags with the number of seeds behind a gain, and with how a method differs from its paper."""
+
+_TRAINING_WIDTHS = dict(zip(trainings.COLUMNS, (170, 110, 150, 200, 100, 110), strict=True))
+"""The tags that say how a network was trained, each with the width of its column in pixels."""
+
 _ROW = "vsr.row."
 """Before a view's name, the tag with a run's position in it. MLflow sorts by only one key."""
+
+_UNRANKED = "reference"
+"""What stands in place of the rank of a row that stands apart."""
 
 _PODIUM = 3
 """The lowest rank in the view `views.BEST`. Five degradations then fill one screen."""
@@ -72,7 +89,10 @@ def update(
         return
     ranking_metrics = dict.fromkeys(["psnr", *(each.metrics[0] for each in params.suites.values())])
     standings = {metric: gains.of_cells(params, cells, metric) for metric in ranking_metrics}
-    shown = _tables(results, standings, params, branch)
+    entrants = Lineup(params)
+    shown = _tables(results, standings, entrants, branch)
+    trained = summary.how_trained(params, cells, summary.summaries(params, cells))
+    how_trained = {row.entrant.name: row for row in trained}
 
     for run, tags in runs:
         key = tags["vsr.name"], tags["vsr.corpus"], tags["vsr.degradation"]
@@ -80,16 +100,30 @@ def update(
             continue
         cell = results[key]
         wanted = _row_tags(key, shown)
+        if cell.method in params.tested:
+            wanted |= _training_tags(how_trained.get(entrants[cell.method].name))
         wanted.update(appearance(params, cell.method))
         wanted[DEGRADATION] = titles.of_degradation(params, cell.degradation)
         wanted[MINIATURE] = "yes" if titles.MINIATURE in titles.label(cell, params).tags else "no"
         for metric, standing in standings.items():
             wanted |= _log_standing(run, tags, metric, key, standing)
+        seeds = max((each[key].seeds for each in standings.values() if key in each), default=1)
+        wanted[SEEDS] = f"mean of {seeds}" if seeds > 1 else None
         wanted.update(crops.log(run, tags, cell))
         run.tag(membership.changed(tags, wanted))
     for name, table in shown.items():
         standing = standings[table.metrics[0]]
-        views.save_view(EVALUATIONS, name, _view(name, table, results, standing, params))
+        views.save_view(EVALUATIONS, name, _view(name, table, results, standing, entrants))
+
+
+def _training_tags(row: trainings.Row | None) -> membership.Changes:
+    """The tags that say how a row was trained. `row` is None for a method that was not."""
+    if row is None:
+        return {**dict.fromkeys([*trainings.COLUMNS, NOTE]), BUDGET: "not trained here"}
+    tags: membership.Changes = dict(zip(trainings.COLUMNS, row.cells(), strict=True))
+    tags[NOTE] = row.entrant.note or None
+    tags[BUDGET] = f"other {', '.join(row.other_budget)}" if row.other_budget else None
+    return tags
 
 
 def _key(cell: Cell) -> Key:
@@ -99,16 +133,21 @@ def _key(cell: Cell) -> Key:
 def _tables(
     results: Mapping[Key, Cell],
     standings: Mapping[str, Mapping[Key, Gain]],
-    params: Params,
+    entrants: Lineup,
     branch: Branch,
 ) -> dict[str, _Table]:
     """The content of each view by its name: the best methods, all results, and every suite."""
+    params = entrants.params
     # Footage without ground truth has no PSNR, and is ranked by a suite's metric.
     metric = next((name for name, standing in standings.items() if standing), "psnr")
     standing = standings[metric]
     pairs = [(pair.corpus, pair.degradation) for pair in tables.tested_pairs(params)]
     everything = _ordered(list(results), pairs, standing)
-    best = [key for key in everything if key in standing and standing[key].rank <= _PODIUM]
+    best = []
+    for row in _first_seeds(everything, entrants):
+        rank = standing[row].rank if row in standing else None
+        if rank is not None and rank <= _PODIUM:
+            best.append(row)
 
     on_branch = views.having(membership.tag_of(branch.name))
     best_name = views.name_on(views.BEST, branch)
@@ -127,8 +166,18 @@ def _tables(
         # The view ends in the branch's name if the suite's alias does.
         name = key + SuiteAlias.find(model_registry.MODEL, key, branch).suffix
         rows = _rows_of_suite(suite, results, standings[suite.metrics[0]])
-        shown[name] = _Table(suite.title, membership.of_suite(key, branch), suite.metrics, rows)
+        where = f"{views.having(_ROW + name)} AND {membership.of_suite(key, branch)}"
+        shown[name] = _Table(suite.title, where, suite.metrics, _first_seeds(rows, entrants))
     return shown
+
+
+def _first_seeds(keys: Sequence[Key], entrants: Lineup) -> list[Key]:
+    """Keep one result of each entrant on each test pair: the first among `keys`."""
+    first: dict[Key, Key] = {}
+    for key in keys:
+        if key[0] in entrants.params.tested:
+            first.setdefault((entrants[key[0]].name, *key[1:]), key)
+    return list(first.values())
 
 
 def _rows_of_suite(
@@ -141,10 +190,14 @@ def _rows_of_suite(
 def _ordered(
     keys: Sequence[Key], pairs: Sequence[tuple[str, str]], standing: Mapping[Key, Gain]
 ) -> list[Key]:
-    """The results on these (corpus, degradation), pair by pair, best first and unranked last."""
+    """The results on these (corpus, degradation), pair by pair, in the order of `standing`.
+
+    That is best first, and references last. Results without a standing follow them.
+    """
+    places = {key: place for place, key in enumerate(standing)}
 
     def rank(key: Key) -> float:
-        return standing[key].rank if key in standing else math.inf
+        return places.get(key, math.inf)
 
     rows = []
     for pair in pairs:
@@ -184,15 +237,18 @@ def _log_standing(
     words: membership.Changes = {rank_tag: None, gain_tag: None}
     values = {}
     for tag, name in ((rank_tag, f"rank/{metric}"), (gain_tag, f"gain/{metric}")):
-        if tag in tags:
+        if tags.get(tag, _UNRANKED) != _UNRANKED:
             values[name] = math.nan
-    if gain := standing.get(key):
-        rivals = sum(other[1:] == key[1:] for other in standing)
-        words[rank_tag] = f"{gain.rank} of {rivals}"
+    gain = standing.get(key)
+    if gain and gain.rank is None:
+        words[rank_tag] = _UNRANKED
+    elif gain and gain.rank:
+        words[rank_tag] = f"{gain.rank} of {gain.rivals}"
         values[f"rank/{metric}"] = gain.rank
     if gain and gain.over_reference is not None:
         heading = tables.heading(metric)
-        text = f"{gain.over_reference:+.{heading.decimals}f} {heading.unit}".strip()
+        spread = "" if gain.deviation is None else f" ± {heading.write(gain.deviation)}"
+        text = f"{gain.over_reference:+.{heading.decimals}f}{spread} {heading.unit}".strip()
         if gain.reference == key[0]:
             text = "the reference"
         elif gain.reference_name != "bicubic":
@@ -209,13 +265,17 @@ def _view(
     table: _Table,
     results: Mapping[Key, Cell],
     standing: Mapping[Key, Gain],
-    params: Params,
+    entrants: Lineup,
 ) -> View:
     """Lay out a view. Its first columns fit a window of 1440 pixels beside MLflow's assistant."""
+    params = entrants.params
     lead = table.metrics[0]
     corpora = list(dict.fromkeys(corpus for _, corpus, _ in table.rows))
     protocols = [params.tests.corpora[corpus].protocols[0] for corpus in corpora]
-    pairs = product(table.metrics, protocols)
+    scored = {lead}  # an optional metric may have no value at all
+    for key in table.rows:
+        scored.update(results[key].lead.metrics)
+    pairs = product([metric for metric in table.metrics if metric in scored], protocols)
     scores = list(dict.fromkeys(metric_name(protocol, metric) for metric, protocol in pairs))
 
     columns = {views.param("corpus"): 80} if len(corpora) > 1 else {}
@@ -227,6 +287,14 @@ def _view(
         views.tag(MINIATURE): 76,
         views.tag(TITLE): 310,
     }
+    if any(standing[key].seeds > 1 for key in table.rows if key in standing):
+        columns[views.tag(SEEDS)] = 90
+    shown = entrants.entrants(key[0] for key in table.rows if key[0] in params.tested)
+    if any(entrant.is_trained for entrant in shown):
+        columns[views.tag(BUDGET)] = 150
+        columns |= {views.tag(name): width for name, width in _TRAINING_WIDTHS.items()}
+    if any(entrant.note for entrant in shown):
+        columns[views.tag(NOTE)] = 280
     for metric in (*scores, "cost/parameters", f"gain/{lead}"):
         columns[views.metric(metric)] = 120
     columns[views.param("degradation")] = 120

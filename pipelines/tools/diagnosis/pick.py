@@ -11,7 +11,7 @@ from pipelines.degradations.estimation.severity import NEAR, Severity, near
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.report.analysis import answer, footage_ranking, tables
-from pipelines.report.analysis.statistics import replicates
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis.diagnose import Diagnosis
 from pipelines.tools.diagnosis.recipe import reduces
@@ -84,7 +84,7 @@ class Pick:
             ranking.metric.name: ranking.best.value,
             "gain": interval,
             "recommended": ranking.recommended.method,
-            "next": ranking.second.method,
+            "next": ranking.ranked[1].method,
             "not_told_apart": list(ranking.level),
             "seconds_per_frame": timing.seconds_per_frame if timing else None,
             "sure": self.command,
@@ -118,12 +118,12 @@ def pick(
             "give a clip with more detail."
         )
     options = []
-    repeated = replicates(params)
+    entrants = Lineup(params)
     for pair in tables.tested_pairs(params):
         if not reduces(params, pair.degradation, scale):
             continue
         rankings = answer.answers(
-            [pair], list(params.tested), cells, metric, replicates=repeated, margins=params.margins
+            entrants, [pair], list(params.tested), cells, metric, ranks_all=True
         )
         on_pair = [
             cell
@@ -140,7 +140,7 @@ def pick(
     if not options:
         raise VSRError(
             f"no tested degradation of scale {scale} has results of two methods by {metric}: "
-            "run `make benchmark` or `vsr repro`."
+            "run `vsr repro`."
         )
     # A degradation on which only small networks were compared counts only if there is no other.
     pretrained = [

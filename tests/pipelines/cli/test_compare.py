@@ -22,6 +22,7 @@ from pipelines.evaluation import results
 from pipelines.params import Params
 from pipelines.report.analysis import answer, compare, facts, tables
 from pipelines.report.analysis.compare import COLUMNS
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.support.errors import VSRError
 from tests.support import choices, fabricated
 from tests.support.front_door import Vsr, error
@@ -191,9 +192,9 @@ def test_a_difference_that_reads_as_zero_is_none(
     )
     assert _verdict(found) == verdict
     (one,) = answer.answers(
-        [found.pair], ["bicubic", "basicvsr_bi"], results.load(root / "results")
+        Lineup(params), [found.pair], ["bicubic", "basicvsr_bi"], results.load(root / "results")
     )
-    assert (one.level == ()) == (verdict == "better")
+    assert one.best.gain.verdict == verdict
 
 
 def test_a_missing_score_has_its_reason(root: Path, params: Params) -> None:

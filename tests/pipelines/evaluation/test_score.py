@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -369,3 +370,15 @@ def test_means_of_several_protocols_are_refused() -> None:
         summarise([score([frame], [frame], protocols.get(name)) for name in ("y", "rgb")], {})
     with pytest.raises(VSRError, match="0 protocols"):
         summarise([], {})
+
+
+@pytest.mark.parametrize(
+    ("sparsity", "frames", "scored"), [("middle", 9, [4]), ("middle", 1, [0]), (4, 9, [2, 6])]
+)
+def test_a_sparse_metric_scores_only_its_frames(sparsity, frames, scored):
+    truth = np.random.default_rng(0).integers(0, 200, (frames, 16, 16, 3), dtype=np.uint8)
+    restored = [frame + np.uint8(1 + index) for index, frame in enumerate(truth)]
+    protocol = replace(protocols.get("rgb"), sparse=(("psnr", sparsity),))
+    found = score(restored, list(truth), protocol, "psnr")
+    expected = np.mean([20 * np.log10(255 / (1 + index)) for index in scored])
+    assert found.values["psnr"] == pytest.approx(expected)

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 from dataclasses import replace
 from itertools import product
 from pathlib import Path
@@ -18,7 +19,8 @@ from scipy.stats import ttest_rel
 
 from pipelines.evaluation import results as reading
 from pipelines.params import Params
-from pipelines.report.analysis import answer, facts, tables, titles
+from pipelines.report.analysis import answer, facts, summary, tables, titles
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.statistics import paired
 from pipelines.report.render import formats, rankings
 from tests.support import choices, fabricated
@@ -35,8 +37,14 @@ SCALES = ("bi_x2", "bi_x2_5", "bi_x3", "bi_x3_5", "bi_x4", "bi_x8", "bi_x12", "r
 
 @pytest.fixture
 def params() -> Params:
-    """Those of the repository with one suite of everything."""
+    """Those of the repository with one suite of everything.
+
+    The methods with results are baselines, so that all are ranked, and by their clips alone.
+    """
     tree: dict[str, Any] = choices.shipped()
+    for name in list(LONG)[1:]:
+        entry = tree["experiments"].pop(name)
+        tree["baselines"][name] = {"method": entry["method"], "profile": entry["profile"]}
     tree["tests"]["degradations"] = list(SCALES)
     shown = {
         "title": "All",
@@ -79,7 +87,7 @@ def psnr(root: Path, method: str, degradation: str, values: tuple[float, ...]) -
 def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(
     params: Params, cells: list[reading.Cell]
 ) -> None:
-    found = answer.answers(tables.tested_pairs(params), list(params.tested), cells)
+    found = answer.answers(Lineup(params), tables.tested_pairs(params), list(params.tested), cells)
     assert [one.pair.degradation for one in found] == list(SCALES)
     one = found[0]
     assert (one.reference, one.best.method, one.second.method) == (
@@ -113,7 +121,10 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     psnr(tmp_path / "results", "basicvsr_bi", "bi_x2", (21.3, 24.7, 23.0))
     psnr(tmp_path / "results", "basicvsr_plusplus_metasr", "bi_x2", (20.8, 25.1, 23.04))
     (one,) = answer.answers(
-        tables.tested_pairs(params)[:1], list(params.tested), reading.load(tmp_path / "results")
+        Lineup(params),
+        tables.tested_pairs(params)[:1],
+        list(params.tested),
+        reading.load(tmp_path / "results"),
     )
     assert one.second.method == "basicvsr_bi" and one.second.behind is not None
     assert one.second.behind.verdict == "worse" and one.level == ("basicvsr_plusplus_metasr",)
@@ -136,7 +147,9 @@ def test_a_large_gap_on_two_clips_says_why_it_is_not_significant(params, cells):
     for cell in cells:
         for scores in cell.protocols.values():
             scores.clips.popitem()
-    (one,) = answer.answers(tables.tested_pairs(params)[:1], ["bicubic", "basicvsr_bi"], cells)
+    (one,) = answer.answers(
+        Lineup(params), tables.tested_pairs(params)[:1], ["bicubic", "basicvsr_bi"], cells
+    )
     assert "not significant, as that takes at least 3 test clips" in answer.sentence([one])
     console = Console(file=io.StringIO(), width=80)
     console.print(rankings.terminal([one], 80))
@@ -149,7 +162,9 @@ def test_the_legend_names_a_machine_once_and_each_name_has_a_line(params, cells)
         best = replace(found.best, cell=found.best.cell.model_copy(update={"timing": timing}))
         return replace(found, ranked=(best, *found.ranked[1:]))
 
-    (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
+    (one,) = answer.answers(
+        Lineup(params), tables.tested_pairs(params)[:1], list(params.tested), cells
+    )
     console = Console(file=io.StringIO(), width=400)
     found = [with_passes(one, 5), with_passes(one, 30)]
     console.print(rankings.terminal(found, 400, params.recipes))
@@ -161,7 +176,9 @@ def test_the_legend_names_a_machine_once_and_each_name_has_a_line(params, cells)
 
 
 def test_long_names_wrap_and_leave_the_figures_whole(params, cells):
-    (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), cells)
+    (one,) = answer.answers(
+        Lineup(params), tables.tested_pairs(params)[:1], list(params.tested), cells
+    )
     one = replace(one, ranked=(replace(one.best, method="Q" * 70), one.second))
     console = Console(file=io.StringIO(), width=80)
     console.print(rankings.terminal([one], 80))
@@ -190,10 +207,13 @@ def test_the_fastest_method_that_is_as_good_is_recommended(
     fast = {"seconds_per_frame": 0.25}
     one = timed(basicvsr_bi=fast, bicubic={"seconds_per_frame": 0.01})
     assert (one.best.method, one.recommended.method) == ("seem_basicvsr_only_bi", "basicvsr_bi")
-    assert answer.sentence([one]).startswith(
-        "Use basicvsr_bi on parallax · bi_x2: it is 0.07 dB behind the best, within the margin of "
-        "1.00 dB, and takes 25% of its time."
+    assert answer.sentence([one]).endswith(
+        "If time matters, use basicvsr_bi: it is 0.07 dB behind, within the margin of 1.00 dB, and "
+        "takes 25% of the time."
     )
+    column = summary.Column("", one, "bicubic")
+    assert column.starred is column.featured is one.best
+    assert re.fullmatch(r".*seem_basicvsr_only_bi.*If time matters.*basicvsr_bi.*", column.advice())
     for doubt in {"seconds_per_frame": 0.95}, {"hardware": "other"}, {"without_priors": True}:
         one = timed(basicvsr_bi=fast | doubt)
         assert one.recommended is one.best and not one.advice()
@@ -230,43 +250,6 @@ def test_few_clips_do_not_recommend_a_worse_method(params, cells):
     assert share_recommended(one, 30, 0.05, 0.1, 100) > 0.95
 
 
-def test_seeds_of_an_experiment_count_as_one_method(
-    tmp_path: Path, params: Params, cells: list[reading.Cell]
-) -> None:
-    """The luckiest seed does not stand for the method, and a difference within their deviation
-    tells nothing.
-    """
-    root = tmp_path / "results"
-    psnr(root, "basicvsr_bi", "bi_x2", (23.0, 27.0, 25.0))
-    psnr(root, "seem_basicvsr_only_bi", "bi_x2", (22.6, 26.6, 24.6))
-    psnr(root, "basicvsr_plusplus_metasr", "bi_x2", (22.7, 26.7, 24.7))
-    seeds = {"basicvsr_bi": ("basicvsr_bi", "seem_basicvsr_only_bi")}
-    pairs = tables.tested_pairs(params)[:1]
-    (one,) = answer.answers(pairs, list(params.tested), reading.load(root), replicates=seeds)
-    assert [(each.label, round(each.value, 3)) for each in one.ranked] == [
-        ("basicvsr_bi (2 seeds)", 24.8),
-        ("basicvsr_plusplus_metasr", 24.7),
-        ("bicubic", 22.0),
-    ]
-    assert one.best.seeds is not None and one.best.seeds.deviation == pytest.approx(0.4 / 2**0.5)
-    assert (
-        one.second.behind is not None
-        and one.second.behind.verdict == "worse"
-        and one.level == ("basicvsr_plusplus_metasr",)
-    )
-    assert answer.sentence([one]).startswith(
-        "BasicVSR (miniature), run as basicvsr_bi (2 seeds), is best on parallax · bi_x2 with 24.80 dB, +2.80"
-    )
-    (other,) = answer.answers(
-        pairs,
-        list(params.tested),
-        reading.load(root),
-        reference="seem_basicvsr_only_bi",
-        replicates=seeds,
-    )
-    assert other.best.gain is None and other.second.gain is not None
-
-
 def test_methods_have_the_names_of_their_papers(cells: list[reading.Cell]) -> None:
     assert {*titles.NETWORKS, "bicubic"} == {*TINY, "image", "star"}
     cell = cells[0].model_copy(
@@ -283,11 +266,11 @@ def test_methods_have_the_names_of_their_papers(cells: list[reading.Cell]) -> No
 def test_a_single_method_is_not_called_best(params: Params, cells: list[reading.Cell]) -> None:
     pairs = tables.tested_pairs(params)
     assert (
-        answer.answers(pairs, ["bicubic"], cells)
+        answer.answers(Lineup(params), pairs, ["bicubic"], cells)
         == []
-        == answer.answers(pairs, list(LONG), cells, "vmaf")
+        == answer.answers(Lineup(params), pairs, list(LONG), cells, "vmaf")
     )
-    (other, *_) = answer.answers(pairs, list(LONG), cells, reference="basicvsr_bi")
+    (other, *_) = answer.answers(Lineup(params), pairs, list(LONG), cells, reference="basicvsr_bi")
     assert (
         other.reference == "basicvsr_bi"
         and other.second.gain is None

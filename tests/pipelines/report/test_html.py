@@ -148,7 +148,7 @@ def test_stand_ins_and_starts_are_said_openly(
 def test_the_page_begins_with_the_answer(params: Params, results: Path, tmp_path: Path) -> None:
     root, text = fabricated.page(params, results, tmp_path)
     cells = reading.load(results)
-    said = answer.sentence(answer.answers(tables.tested_pairs(params), list(params.tested), cells))
+    said = answer.sentence(answer.by_metric(params, cells)[0])
     assert "".join(root.find(".//p[@id='answer']").itertext()) == said  # type: ignore[union-attr]
     assert said in (tmp_path / "report.md").read_text()
     assert text.index('class="answer summary"') < text.index(said)
@@ -156,11 +156,8 @@ def test_the_page_begins_with_the_answer(params: Params, results: Path, tmp_path
     captions = root.findall(".//div[@class='crops']//span")
     labels = [caption.findtext("small") or caption.findtext("b") for caption in captions]
     assert "BasicVSR (miniature)" in [caption.findtext("b") for caption in captions]
-    first = answer.answers(tables.tested_pairs(params), list(params.tested), cells)[0]
-    assert labels == [
-        *dict.fromkeys(("bicubic", first.second.method, first.best.method)),
-        "ground truth",
-    ]
+    first = answer.by_metric(params, cells)[0][0]
+    assert labels == ["bicubic", first.best.method, "ground truth"]
 
 
 def test_every_method_has_a_look_of_its_own() -> None:

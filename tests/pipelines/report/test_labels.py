@@ -131,9 +131,9 @@ def test_gains_are_over_bicubic_or_plain_interpolation_or_absent(demo, tmp_path)
     ):
         value = psnr[method, degradation]
         lead = value - psnr[base, degradation]
-        expected = gains.Gain(value, 1 if lead > 0 else 2, lead, base, name)
+        expected = gains.Gain(value, 1 if lead > 0 else 2, 2, lead, base, name)
         assert found[method, "parallax", degradation] == expected
-    alone = gains.Gain(psnr["lite_clean", "bd_x4"], 1, None, None, None)
+    alone = gains.Gain(psnr["lite_clean", "bd_x4"], 1, 1, None, None, None)
     assert found["lite_clean", "parallax", "bd_x4"] == alone
 
 

@@ -300,7 +300,7 @@ def test_without_scripts_the_pictures_are_there(opened: Open) -> None:
 
 
 WIDTHS = """() => [...document.querySelectorAll("table.suite, table.overview, table.clips")].filter((table) => table.checkVisibility()).map((table) =>
-    [...table.rows].slice(1).filter((row) => row.checkVisibility()).map((row) =>
+    [...table.rows].slice(1).filter((row) => row.checkVisibility() && !row.matches(".apart")).map((row) =>
         [...row.cells].filter((cell) => cell.checkVisibility() && (cell.dataset.metric ?? cell.dataset.columns))
             .reduce((sum, cell) => sum + cell.colSpan, 0)))"""
 VISIBLE = """([kind, value]) => [...document.querySelectorAll(`main [data-${kind}="${value}"]`)].filter((element) =>

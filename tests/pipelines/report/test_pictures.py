@@ -144,12 +144,10 @@ def test_pictures_and_videos_keep_to_their_room(tmp_path: Path) -> None:
     first, *others = whole.viewers
     worse, better = sorted(cells[1:], key=lambda cell: cell.lead.clips[first.clip].metrics["psnr"])
     assert [tile.label for tile in first.videos] == [better.method]
-    # The first film of the table of gains is shown even without room.
-    films = pictures.films([better, worse], fabricated.params(), room=0)
-    assert [(bool(film.video), film.is_too_large) for film in films] == [
-        (True, False),
-        (False, True),
-    ]
+    # Without room, the first film of the table of gains is still embedded, and the others linked.
+    embedded, linked = pictures.films([better, worse], fabricated.params(), room=0)
+    assert embedded.video.startswith("data:") and embedded.linked is None
+    assert linked.video.startswith("videos/") and linked.linked.is_relative_to(worse.folder)
     assert first.without_video == (worse.method,) and not any(
         viewer.videos or viewer.without_video for viewer in others
     )

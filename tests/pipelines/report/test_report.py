@@ -25,6 +25,7 @@ from rich.console import Console
 from pipelines.evaluation import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.render import charts, formats, latex, page
 from pipelines.report.render.markdown_text import escape
 from pipelines.report.render.versions import versions
@@ -110,7 +111,7 @@ def test_the_suite_is_the_lead_protocols_means(params: Params, results: Path) ->
         )
         found = {row.name: entry.value for row, entry in zip(best.rows, entries, strict=True)}
         assert found == pytest.approx(expected.to_dict())
-        order = expected.index
+        order = [*expected.drop("bicubic").index, "bicubic"]  # a reference is not ranked
         marks = {row.name: entry.mark for row, entry in zip(best.rows, entries, strict=True)}
         assert (marks[order[0]], marks[order[1]], marks[order[2]]) == ("best", "second", "")
 
@@ -184,7 +185,9 @@ def test_methods_of_every_kind_are_shown_where_they_are_tested(tmp_path: Path) -
         "dcgu": [None, None],
         "later": ["not run", "not run"],
     }
-    assert rows["seem"].tag == "profile small; masks by felzenszwalb, not by SAM"
+    assert (
+        rows["seem"].tag == "profile small; masks by felzenszwalb, not by SAM; other budget: steps"
+    )
     _, text = fabricated.page(chosen, root, tmp_path / "out")
     for said in (
         "Not run: 2 methods of params.yaml",
@@ -282,7 +285,8 @@ def test_markdown_and_terminal_show_the_same_values(params: Params, results: Pat
     console = Console(file=io.StringIO(), width=200, force_terminal=True, color_system=None)
     console.print(formats.terminal(table, 200))
     printed = console.file.getvalue()  # type: ignore[attr-defined]
-    for line, row in zip(lines[2:], table.rows, strict=True):
+    of_methods = [line for line in lines[2:] if not line.startswith("| *")]
+    for line, row in zip(of_methods, table.rows, strict=True):
         for entry in (entry for place in row.places for entry in place.entries):
             assert {
                 "best": f"**{entry.text}**",
@@ -392,7 +396,7 @@ def test_differences_are_paired_over_clips(params: Params, results: Path, tmp_pa
 
     cells = {cell.method: cell for cell in reading.load(results) if cell.degradation == "bi_x4"}
     pair = tables.tested_pairs(params)[0]
-    lead = overview.overviews(pair, list(METHODS), cells.values(), {})[0]
+    lead = overview.overviews(Lineup(params), pair, list(METHODS), cells.values())[0]
     assert lead.reference == "bicubic"
     assert all(entry.difference is None for entry in lead.rows[0].places[0].entries)
     for row in lead.rows[1:]:
@@ -435,7 +439,7 @@ def test_published_figures_stand_beside_and_say_whether_they_compare(tmp_path: P
     assert not psnr.published.comparable
     said = "not comparable: not the published network and recipe (profile small, not published)"
     assert said in table.notes[psnr.published.notes[0] - 1]
-    assert table.rows[1].tag == "profile small" and table.rows[0].tag == ""
+    assert table.rows[1].tag.startswith("profile small;") and table.rows[0].tag == ""
     path = root / "basicvsr_bi" / "vid4" / "bi_x4" / "metrics.json"
     same = {
         **json.loads(path.read_text()),

@@ -13,6 +13,7 @@ from pipelines.evaluation import results
 from pipelines.evaluation.pair_scores import ClipResult, combine
 from pipelines.evaluation.score import ClipScore, LeftOut
 from pipelines.report.analysis import answer, claims, compare, statistics, tables
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.render import formats
 from pipelines.runtime.tracking import model_registry
 from tests.support import fabricated
@@ -68,22 +69,25 @@ def test_a_method_that_lacks_frames_wins_nowhere(tmp_path, fails, about):
     assert results.current(cells) == cells
 
     page, _ = fabricated.page(PARAMS, tmp_path / "results", out := tmp_path / "report")
-    rows = page.findall(".//table[@class='answer summary']/tbody/tr")
+    rows = page.findall(".//table[@class='answer summary']/tbody/tr[@data-method]")
     assert [row.get("data-method") for row in rows] == [STEADY, "bicubic"]
     assert page.find(".//*[@class='unranked']").text.startswith(f"{FAILS} is not ranked")
-    assert re.search(rf"\| [^|]*{STEADY} \| \*\*25.33\*\*", (out / "report.md").read_text())
-    assert r"basicvsr\_bi & \textbf{25.33}" in (out / "latex/first_look.tex").read_text()
+    # Without a rival, the other trained method is not marked as the best either.
+    assert re.search(rf"\| [^|]*{STEADY}[^|]* \| 25.33", (out / "report.md").read_text())
+    assert not re.search(r"\| \*\*\d", (out / "report.md").read_text())
+    assert r"\textbf" not in (out / "latex/first_look.tex").read_text()
     table = pd.read_csv(out / "results.csv")
     mean = table[(table.method == FAILS) & table["clip"].isna()].iloc[0]
     assert pd.isna(mean.difference) and pd.isna(mean.value) == (not about)
     rows = json.loads((out / "dvc/scores.json").read_text())
     assert [row["method"] for row in rows if "psnr" in row] == ["bicubic", STEADY]
-    assert model_registry.best(PARAMS.suites["first_look"], cells) == STEADY
+    assert model_registry.best(PARAMS, "first_look", cells) == STEADY
     (compared,) = compare.compare(PARAMS, cells, [STEADY, FAILS], ["psnr"])
     assert compared.rows[1].values[0].difference is None
     console = Console(file=io.StringIO(), width=200)
     formats.show_answers(PARAMS, cells, console)
-    assert re.search(f"★.*{STEADY}.*{FAILS} is not ranked", console.file.getvalue(), re.DOTALL)
+    said = rf"{STEADY}\)? is the only method trained here.*{FAILS} is not ranked"
+    assert re.search(said, console.file.getvalue(), re.DOTALL)
 
 
 def test_frames_that_no_method_has_a_value_on_harm_none(tmp_path):
@@ -118,5 +122,5 @@ def test_a_seed_that_ruins_a_clip_is_not_averaged_away(tmp_path):
     assert finding.verdict == claims.NO_RESULT and f"{WIDE[1]} has no value on some" in finding.why
     assert statistics.over_seeds([cell for cell in cells if cell.method in WIDE], "y") == {}
     pairs = [tables.Pair("parallax", "bi_x4", "y")]
-    (ranking,) = answer.answers(pairs, [*WIDE, *NARROW], cells, replicates={WIDE[0]: WIDE})
-    assert {each.method for each in ranking.ranked} == set(NARROW)
+    (ranking,) = answer.answers(Lineup(params), pairs, [*WIDE, *NARROW], cells, fewest=1)
+    assert {each.method for each in ranking.ranked} == {NARROW[0]} and ranking.best.seeds.n == 3

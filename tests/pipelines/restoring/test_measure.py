@@ -148,6 +148,7 @@ def test_the_time_of_priors_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     found = measuring.with_priors(alone, object(), clip(), 1)
     assert found.prior_seconds == 2 and found.throughput < 0.5
     assert found.seconds_per_frame == pytest.approx(alone.seconds_per_frame + 2)
+    assert found.delay == pytest.approx(alone.delay + 9 * 2)  # the masks of a whole pass
     assert measuring.with_priors(found, object(), clip(), 1).prior_seconds == 4
 
 

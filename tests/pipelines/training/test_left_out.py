@@ -176,7 +176,8 @@ def test_a_network_that_may_have_seen_the_test_clips_gets_no_rank_verdict_or_ali
     ((ranking,),) = answer.by_metric(loaded, cells, fewest=1)
     assert ranking.best.method == winner
     pair = {"corpora": ["reds4"], "degradations": ["bi_x4"], "metrics": ["psnr"]}
-    assert best(Suite(title="All", methods=list(scores), **pair), cells) == winner
+    loaded.suites["all"] = Suite(title="All", methods=list(scores), **pair)
+    assert best(loaded, "all", cells) == winner
     (finding,) = claims.findings(loaded, cells)
     assert finding.verdict == "no result" and "trained on the test clips" in finding.why
     assert len(answer.unranked(loaded, cells)) == len(scores) - len(honest)

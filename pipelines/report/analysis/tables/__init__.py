@@ -19,6 +19,7 @@ from pipelines.report.analysis.tables.lookup import (
     tested_pairs,
 )
 from pipelines.report.analysis.tables.parts import (
+    REFERENCES,
     ClipTable,
     Entry,
     Group,

@@ -12,6 +12,9 @@ from pipelines.report.papers import verdicts
 
 Mark = Literal["best", "second", ""]
 
+REFERENCES, TRAINED = "References, not ranked", "Trained here"
+"""The headings of the rows that stand apart, and of the others."""
+
 
 @dataclass(frozen=True)
 class Heading:
@@ -109,7 +112,8 @@ class Entry:
 
     A missing value is None. `notes` are the numbers of its footnotes. They say why the value is
     missing, or warn that the column was scored by several versions of a tool. `difference` is from
-    the table's reference method, if it has one.
+    the table's reference method, if it has one. `deviation` is that of the value over the seeds of
+    its row, if there are several.
     """
 
     metric: Heading
@@ -118,6 +122,12 @@ class Entry:
     notes: tuple[int, ...] = ()
     published: Beside | None = None
     difference: Difference | None = None
+    deviation: float | None = None
+
+    @property
+    def spread(self) -> str:
+        """What follows the `text` of a mean over seeds, such as ` ± 0.03`; else empty."""
+        return "" if self.deviation is None else f" ± {self.metric.write(self.deviation)}"
 
     @property
     def text(self) -> str:
@@ -143,7 +153,11 @@ class Row:
     `detail` is a second line for the name, such as the training data. `notes` are the numbers of
     footnotes on the whole row. `tag` is a warning to show beside the name. A `partial` row was
     scored on only part of the frames. `caveats` are the warnings of its results, such as
-    `results.LOSSY`. `title` is a method in words, to show before its `name`.
+    `results.LOSSY`. `title` is a method in words, to show before its `key`.
+
+    `key` is the `name` as people read it, with the number of seeds if there are several. A row that
+    `is_reference` is not ranked. `other_budget` has the respects in which a ranked row was not
+    trained like the others, and `note` says how its method differs from its paper.
     """
 
     name: str
@@ -154,6 +168,10 @@ class Row:
     partial: bool = False
     caveats: tuple[str, ...] = ()
     title: str = ""
+    key: str = ""
+    is_reference: bool = False
+    other_budget: tuple[str, ...] = ()
+    note: str = ""
 
     @property
     def entries(self) -> list[Entry]:
@@ -226,8 +244,21 @@ class Table:
         reasons = []
         for row in self.rows:
             if not row.entries:
-                reasons.append((row.name, [place.missing for place in row.places]))
+                reasons.append((row.key, [place.missing for place in row.places]))
         return named(reasons)
+
+    @property
+    def sections(self) -> list[tuple[str, list[Row]]]:
+        """The `shown` rows under the headings `REFERENCES` and `TRAINED`, or else under none."""
+        references = [row for row in self.shown if row.is_reference]
+        ranked = [row for row in self.shown if not row.is_reference]
+        return [(REFERENCES, references), (TRAINED, ranked)] if references else [("", ranked)]
+
+    @property
+    def legend(self) -> str:
+        """A sentence that explains the spread of a value, if any has one."""
+        has_seeds = any(entry.spread for row in self.rows for entry in row.entries)
+        return "± is the standard deviation over seeds." if has_seeds else ""
 
     @property
     def published(self) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 
 from pipelines.evaluation.results import Cell, ClipScores, Scores
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.tables.lookup import metrics_in, scored
 from pipelines.report.analysis.tables.parts import ClipTable, Heading, Pair, Place, Row, heading
 from pipelines.report.analysis.tables.ranking import rank_scores, unranked_among
@@ -13,6 +14,7 @@ from pipelines.report.analysis.tables.remarks import explained
 
 
 def clip_tables(
+    entrants: Lineup,
     pair: Pair,
     methods: Sequence[str],
     cells: Iterable[Cell],
@@ -24,19 +26,24 @@ def clip_tables(
     At most `limit` clips are listed. A metric that no method was scored by has no column.
     """
     return [
-        _clip_table(replace(pair, protocol=protocol), results, metrics, limit)
+        _clip_table(entrants, replace(pair, protocol=protocol), results, metrics, limit)
         for protocol, results in scored(pair, methods, cells)
     ]
 
 
 def _clip_table(
-    pair: Pair, results: Sequence[tuple[Cell, Scores]], metrics: Sequence[str], limit: int
+    entrants: Lineup,
+    pair: Pair,
+    results: Sequence[tuple[Cell, Scores]],
+    metrics: Sequence[str],
+    limit: int,
 ) -> ClipTable:
     """Build one of the `clip_tables` from the results that the pair's protocol scored."""
     scores = [method_scores for _, method_scores in results]
     present = metrics_in(scores)
     columns = tuple(heading(name) for name in metrics if name in present)
-    unranked = unranked_among(cell for cell, _ in results)
+    cells = [cell for cell, _ in results]
+    unranked = unranked_among(cells, entrants.references_among(cells))
     clips: set[str] = set()
     for method_scores in scores:
         clips.update(method_scores.clips)

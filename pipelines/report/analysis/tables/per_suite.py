@@ -9,8 +9,9 @@ from pipelines.evaluation import flat_frames, versions
 from pipelines.evaluation import metrics as registry
 from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params, Suite
-from pipelines.report.analysis import titles
-from pipelines.report.analysis.tables.lookup import find, metrics_in, pairs_of
+from pipelines.report.analysis import lineup, titles
+from pipelines.report.analysis.lineup import Entrant, Lineup, Outcome
+from pipelines.report.analysis.tables.lookup import pairs_of
 from pipelines.report.analysis.tables.parts import Entry, Heading, Pair, Place, Row, Table, heading
 from pipelines.report.analysis.tables.ranking import rank_scores, unranked_among
 from pipelines.report.analysis.tables.remarks import (
@@ -26,40 +27,52 @@ from pipelines.report.analysis.tables.remarks import (
 def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
     """Build the table of the suite `key` of params.yaml from the results.
 
+    A method has one row for all of its seeds. The references come first, as in papers.
+
     Raises:
         VSRError: the suite names an unknown metric.
     """
     definition = params.suites[key]
-    cell_index = find(cells)
+    entrants = Lineup(params)
+    cells = [cell for cell in cells if cell.method in definition.methods]
     pairs = pairs_of(params, definition.corpora, definition.degradations)
-    metrics, unscored = _metrics(params, definition, cell_index.values())
+    metrics, unscored = _metrics(params, definition, cells)
+    listed = entrants.entrants(definition.methods)
+    competing = entrants.entrants(
+        cell.method for cell in cells if _is_in(definition, cell) and cell.competes
+    )
+    references = entrants.references(listed, [key])
+    if all(entrant.name in references for entrant in competing):
+        references = set()  # no trained method has a score yet
+    listed.sort(key=lambda entrant: entrant.name not in references)
+    other_budgets = entrants.other_budgets(
+        each for each in competing if each.name not in references
+    )
 
     # Values are ranked within a column, so the table is first built by pair, then by method.
-    results_by_method: dict[str, list[_Ranked]] = {method: [] for method in definition.methods}
+    columns = []
     for pair in pairs:
-        column = [
-            cell_index.get((method, pair.corpus, pair.degradation)) for method in definition.methods
-        ]
-        scores = [_scores(cell, pair.protocol) for cell in column]
-        ranked = rank_scores(scores, metrics, unranked_among(column))
-        by_method = {
-            method: each for method, each in zip(definition.methods, scores, strict=True) if each
-        }
-        mixtures = [
-            *versions.mixed_metrics(filter(None, column)),
-            *flat_frames.changed_rankings(by_method, definition.metrics),
-        ]
-        for method, cell, entries in zip(definition.methods, column, ranked, strict=True):
-            results_by_method[method].append(_Ranked(pair, cell, entries, mixtures))
+        outcomes = entrants.outcomes(definition.methods, cells, pair.corpus, pair.degradation)
+        by_name = {outcome.entrant.name: outcome for outcome in outcomes}
+        column = [by_name.get(entrant.name) for entrant in listed]
+        columns.append(_ranked(pair, column, metrics, references))
 
     notes: list[str] = []
-    rows = [
-        _method_row(params, method, results, notes) for method, results in results_by_method.items()
-    ]
+    rows = []
+    for index, entrant in enumerate(listed):
+        results = [column[index] for column in columns]
+        row = _method_row(params, entrant, results, other_budgets.get(entrant.name, ()), notes)
+        rows.append(replace(row, is_reference=entrant.name in references))
     words = {name: titles.of_degradation(params, name) for name in definition.degradations}
     return Table(
         key, definition.title, metrics, tuple(pairs), tuple(rows), tuple(notes), words, unscored
     )
+
+
+def _is_in(definition: Suite, cell: Cell) -> bool:
+    """Whether a result has scores on one of a suite's test pairs."""
+    is_on_pair = cell.corpus in definition.corpora and cell.degradation in definition.degradations
+    return is_on_pair and cell.applicable
 
 
 def _metrics(
@@ -67,21 +80,32 @@ def _metrics(
 ) -> tuple[tuple[Heading, ...], str]:
     """Return the metrics of a suite that get columns, and a sentence on those that get none.
 
-    A metric gets none if no test of the suite asks for it and no result has it. If that is so for
-    all of them, they stay, and each empty value says why.
+    A metric gets none if no result has it and no test of the suite asks for it, or if it is optional
+    and no result has a value of it. If that is so for all, they stay, and each empty value says why.
     """
     metrics = tuple(heading(registry.get(name).name) for name in definition.metrics)
-    available: set[str] = set()
+    asked: set[str] = set()
+    optional: set[str] = set()
     for corpus in definition.corpora:
-        available.update(params.tests.corpora[corpus].metrics)
+        asked.update(params.tests.corpora[corpus].metrics)
+        optional.update(params.tests.corpora[corpus].optional or ())
+    with_values: set[str] = set()
+    skipped: dict[str, str] = {}
     for cell in cells:
-        if cell.corpus in definition.corpora:
-            available |= metrics_in(cell.protocols.values())
+        for scores in cell.protocols.values() if cell.corpus in definition.corpora else ():
+            with_values.update(scores.metrics)
+            skipped |= scores.skipped
+    available = with_values | ((asked | skipped.keys()) - optional)
     scored = tuple(metric for metric in metrics if metric.name in available)
     if not scored or scored == metrics:
         return metrics, ""
-    names = ", ".join(metric.name for metric in metrics if metric not in scored)
-    return scored, f"Not scored: {names}. Add that to the `metrics` of the test in params.yaml."
+    lacking = [metric.name for metric in metrics if metric not in scored]
+    sentences = [f"Not scored: {name} {skipped[name]}." for name in lacking if name in skipped]
+    if untested := ", ".join(name for name in lacking if name not in asked | skipped.keys()):
+        sentences.append(
+            f"Not scored: {untested}. Add that to the `metrics` of the test in params.yaml."
+        )
+    return scored, " ".join(sentences)
 
 
 @dataclass(frozen=True)
@@ -89,16 +113,56 @@ class _Ranked:
     """A method's result on a test pair, None if it was not run, and its marked values."""
 
     pair: Pair
-    cell: Cell | None
+    outcome: Outcome | None
     entries: tuple[Entry, ...]
     mixtures: Sequence[str]
-    """Return a sentence for each metric whose values on this pair need a warning.
+    """A sentence for each metric whose values on this pair need a warning.
 
     They come from several versions of a tool, or their ranking depends on frames without detail.
     """
 
+    @property
+    def cell(self) -> Cell | None:
+        return self.outcome.cell if self.outcome else None
 
-def _method_row(params: Params, method: str, results: Sequence[_Ranked], notes: list[str]) -> Row:
+
+def _ranked(
+    pair: Pair, column: Sequence[Outcome | None], metrics: Sequence[Heading], references: set[str]
+) -> list[_Ranked]:
+    """Mark the best values among the outcomes on a pair. `references` names those not to rank."""
+    cells = [outcome.cell if outcome else None for outcome in column]
+    scores = [_scores(cell, pair.protocol) for cell in cells]
+    all_seeds: list[Cell] = []
+    apart = set()
+    by_method = {}
+    for outcome, own_scores in zip(column, scores, strict=True):
+        if outcome and own_scores:
+            all_seeds += outcome.seeds
+            by_method[outcome.cell.method] = own_scores
+            if outcome.entrant.name in references:
+                apart.add(outcome.cell.method)
+    mixtures = [
+        *versions.mixed_metrics(all_seeds),
+        *flat_frames.changed_rankings(by_method, [metric.name for metric in metrics]),
+    ]
+    ranked = []
+    marked = rank_scores(scores, metrics, unranked_among(cells, apart))
+    for outcome, entries in zip(column, marked, strict=True):
+        with_spreads = []
+        for entry in entries:
+            spread = outcome.spread(pair.protocol, entry.metric.name) if outcome else None
+            with_spreads.append(replace(entry, deviation=spread.deviation if spread else None))
+        ranked.append(_Ranked(pair, outcome, tuple(with_spreads), mixtures))
+    return ranked
+
+
+def _method_row(
+    params: Params,
+    entrant: Entrant,
+    results: Sequence[_Ranked],
+    other_budget: tuple[str, ...],
+    notes: list[str],
+) -> Row:
     """Build a method's row from its result on each pair. New footnotes are appended to `notes`."""
     cells = [result.cell for result in results if result.cell]
     # A note that all of its results have stands once, beside the method's name.
@@ -111,10 +175,22 @@ def _method_row(params: Params, method: str, results: Sequence[_Ranked], notes: 
     for cell in cells:
         caveats |= dict.fromkeys(cell.caveats)
     warning = PARTIAL if partial else deviations(params, cells)
-    tag = "; ".join(filter(None, (warning, *caveats)))
-    title = titles.title(cells[0], params) if cells else ""
-    detail = _trained_on(cells)
-    return Row(method, detail, tuple(places), row_footnotes, tag, partial, tuple(caveats), title)
+    seeds = max((len(result.outcome.seeds) for result in results if result.outcome), default=1)
+    methods = {cell.method for cell in cells}
+    key = methods.pop() if len(methods) == 1 else entrant.key
+    return Row(
+        name=entrant.name,
+        detail=_trained_on(cells),
+        places=tuple(places),
+        notes=row_footnotes,
+        tag="; ".join(filter(None, (warning, *caveats, lineup.mark(other_budget)))),
+        partial=partial,
+        caveats=tuple(caveats),
+        title=titles.title(cells[0], params) if cells else "",
+        key=lineup.label(key, seeds),
+        other_budget=other_budget,
+        note=entrant.note,
+    )
 
 
 def _shared_notes(cells: Iterable[Cell]) -> list[str]:

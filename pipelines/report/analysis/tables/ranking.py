@@ -53,6 +53,10 @@ def _value(scores: ClipScores | None, metric: Heading) -> float | None:
     return scores.metrics.get(metric.name) if scores else None
 
 
-def unranked_among(cells: Iterable[Cell | None]) -> set[int]:
-    """The indices of the results that cannot be ranked, see `Cell.competes`."""
-    return {index for index, cell in enumerate(cells) if cell and not cell.competes}
+def unranked_among(cells: Iterable[Cell | None], references: Container[str]) -> set[int]:
+    """The indices of the results that are not ranked: see `Cell.competes`, and the `references`."""
+    indices = set()
+    for index, cell in enumerate(cells):
+        if cell and (not cell.competes or cell.method in references):
+            indices.add(index)
+    return indices

@@ -62,15 +62,23 @@ def scores(cells, degradation: str, metric: str = "psnr") -> dict[str, float]:
 
 
 def expected_rows(cells, degradations, most=None) -> list[tuple[str, str, str]]:
-    """The name, rank and gain of each row of a view."""
+    """The name, rank and gain of each row of a view: the `most` best, or all with the references."""
     rows = []
     for degradation in degradations:
         psnr = scores(cells, degradation)
-        for rank, method in enumerate(sorted(psnr, key=psnr.get, reverse=True)[:most], 1):
+        for rank, method in enumerate(in_order(psnr)[:most], 1):
             gain = f"{psnr[method] - psnr['bicubic']:+.2f} dB"
             gain = "the reference" if method == "bicubic" else gain
-            rows.append((f"{method} {degradation}", f"{rank} of {len(psnr)}", gain))
+            place = f"{rank} of {len(TRAINED)}" if method in TRAINED else "reference"
+            if method in TRAINED or most is None:
+                rows.append((f"{method} {degradation}", place, gain))
     return rows
+
+
+def in_order(values: dict[str, float], higher_is_better: bool = True) -> list[str]:
+    """The trained methods and then the references, each best first."""
+    best_first = sorted(values, key=values.get, reverse=higher_is_better)
+    return sorted(best_first, key=lambda method: method not in TRAINED)
 
 
 @pytest.fixture
@@ -95,13 +103,13 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
     folder = fabricated.results(tmp_path / "results", METHODS, ["crf25_x4"], extra=["lpips_alex"])
     cells = results.load(folder)
     psnr, lpips = scores(cells, "crf25_x4"), scores(cells, "crf25_x4", "lpips_alex")
-    by_psnr = sorted(psnr, key=psnr.get, reverse=True)
+    by_psnr = in_order(psnr)
 
     # The best method and bicubic come later, so that ranks change and gains appear.
     early = [cell for cell in cells if cell.method not in (by_psnr[0], "bicubic")]
     report(tmp_path, early, params)
     before = in_view(client, "best-three")
-    assert list(before) == [method for method in by_psnr[1:] if method != "bicubic"][:3]
+    assert list(before) == by_psnr[1:2]
     assert not any("gain/psnr" in run.metrics for run in before.values())
     with monkeypatch.context() as queued:
         queued.setattr(experiments, "is_copy", lambda root: True)
@@ -109,13 +117,18 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
     assert list(in_view(client, "best-three")) == list(before)
 
     report(tmp_path, cells, params)
-    assert list(in_view(client, "best-three")) == by_psnr[:3]
+    assert list(in_view(client, "best-three")) == by_psnr[:2]
     shown = in_view(client, "looks")
-    assert list(shown) == sorted(lpips, key=lpips.get) != by_psnr
+    assert list(shown) == in_order(lpips, higher_is_better=False) != by_psnr
     for method, run in shown.items():
         assert run.metrics["gain/psnr"] == pytest.approx(psnr[method] - psnr["bicubic"])
         assert run.metrics["gain/lpips_alex"] == pytest.approx(lpips[method] - lpips["bicubic"])
-        assert run.metrics["rank/psnr"] == by_psnr.index(method) + 1
+        rank = by_psnr.index(method) + 1 if method in TRAINED else None
+        assert run.metrics.get("rank/psnr") == rank
+    muon = shown["basicvsr_muon"].tags
+    assert (muon["Initial checkpoint"], muon["Steps"]) == ("scratch", "500")
+    assert muon["Budget"].startswith("other steps")
+    assert shown["lite_clean"].tags["Budget"] == "not trained here"
 
     tracked.report(tmp_path / "report", early, params)
     for cell in early:
@@ -129,6 +142,23 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
     (thumbnail,) = (path for path in paths if "~crop+" in path and path.endswith(".webp"))
     logged = Image.open(client.download_artifacts(run.id, thumbnail, str(tmp_path)))
     assert np.array_equal(logged, crops.compose(next(iter(cell.samples().values()))))
+
+
+@pytest.mark.slow
+def test_the_seeds_of_a_method_are_one_row(client, tmp_path):
+    tree = choices.shipped(ROOT)
+    tree["experiments"]["again"] = tree["experiments"]["basicvsr_muon"] | {"seed": 1}
+    methods = {"bicubic": "bicubic", "basicvsr_muon": "basicvsr", "again": "basicvsr"}
+    tree["suites"] = {"mine": SUITE | {"title": "", "methods": [*methods], "metrics": ["psnr"]}}
+    cells = results.load(fabricated.results(tmp_path / "results", methods, ["bi_x4"]))
+    report(tmp_path, cells, Params.model_validate(tree))
+    psnr = scores(cells, "bi_x4")
+    gains = np.array([psnr["basicvsr_muon"], psnr["again"]]) - psnr["bicubic"]
+    shown = in_view(client, "mine")
+    assert list(shown) == ["basicvsr_muon", "bicubic"] and "again" in in_view(client, "all-results")
+    tags = shown["basicvsr_muon"].tags
+    assert tags["PSNR over bicubic"] == f"{gains.mean():+.2f} ± {gains.std(ddof=1):.2f} dB"
+    assert (tags["PSNR rank"], tags["Seeds"]) == ("1 of 1", "mean of 2")
 
 
 @pytest.mark.parametrize("has_truth", [True, False])
@@ -234,10 +264,10 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
         assert list(printed) == ["Open", "all-results", "mine", "training-curves"]
         assert opened.read_text() == printed["Open"]
 
-        in_order = [name for name in params.tests.degradations if name in DEGRADATIONS]
+        listed = [name for name in params.tests.degradations if name in DEGRADATIONS]
         tables = {
-            "Open": expected_rows(cells, in_order, 3),
-            "all-results": expected_rows(cells, in_order),
+            "Open": expected_rows(cells, listed, 3),
+            "all-results": expected_rows(cells, listed),
             "mine": expected_rows(cells, SUITE["degradations"]),
         }
         for view, expected in tables.items():

@@ -462,24 +462,25 @@ def test_the_best_method_has_results_on_every_pair(tmp_path: Path, client: Mlflo
         for degradation in fabricated.DEGRADATIONS
     ]
     values = dict(zip(pairs, [20.0, 20.0, 30.0, 20.0, 24.0, 25.0], strict=True))
-    assert tracked.best(suite, scored(values)) == "basicvsr_bi"  # 25 against 24.5
-    assert (
-        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 28.0})) == "basicvsr_crf25"
-    )
-    assert (
-        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 29.0})) == "basicvsr_bi"
-    )  # a tie
-    lower = suite.model_copy(update={"metrics": ["lpips_alex"]})
-    assert tracked.best(lower, scored(values, "lpips_alex")) == "bicubic"
+
+    def best(results: list[Cell]) -> str | None:
+        return tracked.best(params, "first_look", results)
+
+    assert best(scored(values)) == "basicvsr_bi"  # 25 against 24.5
+    assert best(scored({**values, ("basicvsr_bi", "bi_x4"): 28.0})) == "basicvsr_crf25"
+    assert best(scored({**values, ("basicvsr_bi", "bi_x4"): 29.0})) == "basicvsr_bi"  # a tie
+    params.suites["lower"] = suite.model_copy(update={"metrics": ["lpips_alex"]})
+    assert tracked.best(params, "lower", scored(values, "lpips_alex")) == "basicvsr_crf25"
     missing = [
         cell
         for cell in scored(values)
         if (cell.method, cell.degradation) != ("basicvsr_bi", "crf25_x4")
     ]
-    assert tracked.best(suite, missing) == "basicvsr_crf25"
-    assert tracked.best(suite, []) is None
+    assert best(missing) == "basicvsr_crf25"
+    assert best([]) is None
     values["bicubic", "bi_x4"] = 40.0
-    assert tracked.best(suite, scored(values)) == "bicubic"
+    assert best(scored(values)) == "basicvsr_bi"  # a reference is ranked only without a rival
+    assert best([cell for cell in scored(values) if cell.method == "bicubic"]) == "bicubic"
 
 
 @pytest.mark.slow

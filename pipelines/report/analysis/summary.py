@@ -67,7 +67,7 @@ class Column:
         faster = ranking.recommended
         if faster is not ranking.best:
             sentences.append(
-                f"If time matters, {_name(faster)} comes within "
+                f"If time matters, {self._name(faster)} comes within "
                 f"{ranking.amount(ranking.best.value - faster.value)} in "
                 f"{ranking.share_of_time:.0%} of the time."
             )
@@ -77,7 +77,7 @@ class Column:
         """One sentence on the best method. It claims no lead that is not significant."""
         ranking = self.ranking
         best = ranking.best
-        name = _name(best)
+        name = self._name(best)
         score = answer.with_unit(ranking.metric, ranking.metric.write(best.value))
         if len(ranking.shown) == 1:
             return f"Only {name} was tested, and it scores {score}."
@@ -106,19 +106,25 @@ class Column:
                 "not significant."
             )
         if ranking.level:
-            rivals = briefly(ranking.level)
+            near = [each for each in ranking.ranked[1:] if each.is_near_best]
+            rivals = briefly([self._paper_name(each) or each.method for each in near])
             return f"Use {name}: it {merit}, though its lead over {rivals} is not significant."
         others = "trained here" if ranking.apart else "tested"
         return f"Use {name}: it {merit}, and beats every other method {others}."
 
+    def _paper_name(self, contender: Contender) -> str:
+        """The name of a comparison's method, such as `DAP`; empty unless no other row has it."""
+        names = [each.words.name for each in self.ranking.shown]
+        is_clear = contender.entrant.comparison and names.count(contender.words.name) == 1
+        return contender.words.name if is_clear else ""
 
-def _name(contender: Contender) -> str:
-    """A method inside a sentence: `DAP-64 (miniature; dap_small)`, or its key alone."""
-    words = contender.words
-    if not words.name:
-        return contender.label
-    details = filter(None, (", ".join(words.tags), contender.method))
-    return f"{words.name} ({'; '.join(details)})"
+    def _name(self, contender: Contender) -> str:
+        """A method inside a sentence: `DAP`, `DAP-64 (miniature; dap_small)`, or its key alone."""
+        words = contender.words
+        if not words.name:
+            return contender.label
+        details = filter(None, (", ".join(words.tags), contender.method))
+        return self._paper_name(contender) or f"{words.name} ({'; '.join(details)})"
 
 
 @dataclass(frozen=True)

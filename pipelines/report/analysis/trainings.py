@@ -94,10 +94,9 @@ class Row:
 
     def cells(self) -> tuple[str, ...]:
         """The texts under `COLUMNS`."""
-        stages = len(self.entrant.budget.stages)
         return (
             self.start,
-            f"{self.steps:,}" + (f" in {stages} stages" if stages > 1 else ""),
+            f"{self.steps:,}",
             f"{self.samples:,} of {self.sample_size}",
             self.losses,
             "–" if self.parameters is None else f"{self.parameters:,}",
@@ -172,7 +171,10 @@ def _spent(params: Params, cell: Cell) -> Spent:
     reported: dict[str, Spent] = {}
     with suppress(OSError, ValueError):
         reported = json.loads((root / layout.REPORT / SPENT).read_bytes())
-    return reported.get(str(cell.run_key), {"steps": steps, "seconds": None})
+    earlier = reported.get(str(cell.run_key))
+    if earlier and len(earlier["steps"]) == len(stages):
+        return earlier
+    return {"steps": steps, "seconds": None}
 
 
 def _record(root: Path, network: str) -> saved_network.Record:
@@ -211,6 +213,8 @@ def _term(loss: Loss) -> str:
         name = loss.of.replace("_", " ")
     else:
         name = _LOSSES.get(loss.kind, loss.kind.replace("_", " "))
+        if output := getattr(loss, "of", None):
+            name += f" of {output.replace('_', ' ')}"
     return name if loss.weight == 1 else f"{loss.weight:g} {name}"
 
 

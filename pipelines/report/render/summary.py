@@ -99,9 +99,12 @@ def how_trained(rows: Sequence[trainings.Row]) -> Group:
     if varying:
         figures = [place for place, name in enumerate(varying, 1) if name in trainings.FIGURES]
         table = terminal_table(["", *varying], figures)
+        names = [row.words.name for row in rows]
         for index, row in enumerate(rows):
+            is_clear = row.entrant.comparison and names.count(row.words.name) == 1
             texts = [columns[heading][index] for heading in varying]
-            table.add_row(*map(Text, [row.key, *texts]))
+            name = row.words.name if is_clear and row.words.name else row.key
+            table.add_row(*map(Text, [name, *texts]))
         parts.append(table)
     return Group(*parts)
 

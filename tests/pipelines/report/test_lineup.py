@@ -20,6 +20,7 @@ from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.statistics import between_methods
 from pipelines.report.render import formats, latex, page
 from pipelines.restoring.any_rate import RateChange
+from pipelines.runtime.scheduler import readiness
 from pipelines.runtime.tracking.model_registry import best
 from pipelines.training.monitoring import curves
 from tests.pipelines.report.test_summary import open_page
@@ -254,7 +255,7 @@ def test_a_row_sums_its_stages_from_their_records_also_in_a_clone(tmp_path):
         for name in ("index.html", "report.md", "latex/all-training.tex")
     ]
     for text in texts:
-        for part in "scratch", "70 in 2 stages", "170 of 5", "MSE, then L1 + 0.1 FFT", "25 s":
+        for part in "scratch", "170 of 5", "MSE, then L1 + 0.1 FFT", "25 s":
             assert part in text
     for folder in "data", ".vsr":
         shutil.rmtree(tmp_path / folder)
@@ -288,6 +289,7 @@ def test_a_method_of_a_comparison_is_one_row_over_degradations_and_seeds(tmp_pat
     }
     assert [row.words.name for row in table.rows[:3]] == ["BasicVSR", "EDVR", "RDG"]
     assert not any(row.other_budget for row in table.rows)
+    assert "EDVR" in table.columns[1].advice() and "papers_" not in table.columns[1].advice()
     suite = tables.suite(params, "papers", cells)
     assert len(suite.rows) == 5 and all(place.entries for row in suite.rows for place in row.places)
     for text in printed(params, cells), formats.markdown(suite), latex.latex(suite):
@@ -380,3 +382,16 @@ def test_the_shared_interpolator_is_named_once(tmp_path):
         assert text.count("shared interpolator") == 1
     assert "all methods but Ada-VSR follow" in printed(params, cells)
     assert "3.00 dB better than flow interpolation + bicubic" in printed(params, cells)
+
+
+@pytest.mark.slow
+def test_only_a_comparison_asks_for_the_weights_of_lpips(tmp_path, monkeypatch, caplog):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path / "none"))
+    by_hand = written(tmp_path, {})
+    compared = comparison(tmp_path)
+    by_hand.tests.corpora["parallax"] = compared.tests.corpora["parallax"]
+    readiness.check(by_hand, ["score@bicubic-parallax-bi_x4"])
+    assert LPIPS not in caplog.text
+    readiness.check(compared, ["score@bicubic-parallax-bi_x4"])  # tests may not download
+    assert f"{LPIPS} is left out of the tables" in caplog.text

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from pipelines.params import controls, faults
+from pipelines.params.comparisons.table import table
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Choice, Step, scale_range
 from pipelines.params.methods import SCRATCH, Profile
@@ -245,7 +246,7 @@ def _check_methods(params: Params, errors: list[str]) -> None:
     users |= {f"baselines.{key}": entry for key, entry in params.baselines.items()}
     for user, entry in users.items():
         with _collect_errors(errors):
-            _check_known("method", entry.method, params.methods, user)
+            _check_method(params, entry.method, user)
             _check_known(
                 f"profile of {entry.method}", entry.profile, params.methods[entry.method], user
             )
@@ -257,6 +258,17 @@ def _check_methods(params: Params, errors: list[str]) -> None:
             _check_known("method", start.network, params.methods, f"starts.{key}")
             profiles = params.methods[start.network]
             _check_known(f"profile of {start.network}", start.profile, profiles, f"starts.{key}")
+
+
+def _check_method(params: Params, method: str, user: str) -> None:
+    """Check that a method has profiles. For the word of a paper, the message names its network."""
+    if method not in params.methods and (paper := table().methods.get(method)):
+        raise VSRError(
+            f"params.yaml: {user}: unknown method {method!r}: {paper.title}'s network is "
+            f"{paper.published.stages[-1].method!r}, or list {method} under the `methods` of an "
+            "entry of `comparisons`, which adds all that it needs."
+        )
+    _check_known("method", method, params.methods, user)
 
 
 def _check_overrides(params: Params, errors: list[str]) -> None:

@@ -119,6 +119,11 @@ def test_samples_that_the_clips_cannot_give(
         check(**keys)
 
 
+def test_the_word_of_a_paper_leads_to_its_network(check: Check) -> None:
+    with pytest.raises(VSRError, match="network is 'basicvsr_plusplus_dcgu', or list dcgu under"):
+        check(method="dcgu")
+
+
 def test_samples_that_just_fit_or_whose_clips_are_unknown(check: Check) -> None:
     check(training={"clip_length": 9, "crop": 64})
     check(corpus="whole", training={"clip_length": 90, "crop": 640})

@@ -23,7 +23,7 @@ comparisons:
     corpus: collage_compared
     degradations: [bi_x4, bd_x4, aniso_x4, crf25_x4]
     start: scratch
-    training: {iterations: 3000, validate_every: 1000}
-  low: {<<: *initial, title: The low learning rate, training: {iterations: 200, validate_every: 200, keep: last, rate: 1.0e-3}}
-  middle: {<<: *initial, title: The middle learning rate, training: {iterations: 200, validate_every: 200, keep: last, rate: 2.5e-3}}
-  high: {<<: *initial, title: The high learning rate, training: {iterations: 200, validate_every: 200, keep: last, rate: 6.0e-3}}
+    training: {iterations: 3000, batch: 1, validate_every: 1000}
+  low: {<<: *initial, title: The low learning rate, training: {iterations: 150, batch: 1, validate_every: 150, keep: last, rate: 1.0e-3}}
+  middle: {<<: *initial, title: The middle learning rate, training: {iterations: 150, batch: 1, validate_every: 150, keep: last, rate: 2.0e-3}}
+  high: {<<: *initial, title: The high learning rate, training: {iterations: 150, batch: 1, validate_every: 150, keep: last, rate: 4.0e-3}}

@@ -1,4 +1,4 @@
-# make demo      the embedded corpus, degraded, restored, compared: the seven systems, and two short trainings
+# make demo      the seven papers' methods, BasicVSR and EDVR, trained alike on generated clips and tested under five degradations
 # make benchmark the seven systems and pretrained networks on Vid4, in a workspace of its own
 # make test      style, types and the quick tests
 # make test-slow the other tests, and a job on a local cluster
@@ -21,8 +21,6 @@ BIN := .venv/bin
 READY := .venv/.ready
 # An environment that was made elsewhere and moved has the old place in all of its scripts.
 MOVED := $(shell test -f .venv/bin/activate && ! test -L .venv && ! grep -qF '$(CURDIR)/.venv' .venv/bin/activate && echo moved)
-DEMO := bicubic lite_clean lite_video_v2 dcgu_collage dap_collage ada_vsr_collage seem_lite_segments rdg_lite sdatc_lite star_lite basicvsr_muon lite_tuned_bd cascade_flow
-DEMO_SUITES := downscaled blurred degraded frame_rate buffers
 BENCHMARK_SUITES := benchmark $(addprefix seven_,x4 scales frame_rate compressed realworld rendered)
 BENCHMARK := workspaces/benchmark
 unexport PYTHONDONTWRITEBYTECODE  # images of containers often set it, and every process would compile the project again
@@ -52,11 +50,11 @@ benchmark: $(READY)
 	@echo "These paths are in $(BENCHMARK); for MLflow, run vsr ui there."
 
 demo: $(READY)
-	VSR_OFFLINE=1 $(BIN)/vsr repro --jobs 2 $(DEMO) $(addprefix --suite ,$(DEMO_SUITES))
+	VSR_OFFLINE=1 $(BIN)/vsr repro --jobs 2
 	@echo
 	@echo "Next:    make ui opens the comparison in MLflow."
 	@echo "Priors:  this demo downloads nothing, so Felzenszwalb's masks stand in for SAM's and DIS's flow for RAFT's."
-	@echo "         With SAM and RAFT: $(BIN)/vsr repro -j 2 seem_lite_sam cascade_raft"
+	@echo "         For SAM 2.1 and RAFT, write sam: sam2_tiny and raft: raft_small in params.yaml, and run $(BIN)/vsr repro -j 2"
 
 test: $(READY)
 	$(MAKE) --no-print-directory --jobs 2 lint tests

@@ -1,5 +1,5 @@
-"""Size and writing time of a report with 30 methods on 10 degradations of 4 clips, made from copies
-of the demo's results.
+"""Size and writing time of a report with the methods and degradations of the study `systems`, made
+from copies of the demo's results.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from pipelines.evaluation.results import MEASURED
 from pipelines.params import Suite
 from pipelines.report.render import page
 from pipelines.report.render.versions import versions
+from pipelines.workspace import creation
 
 METHODS, DEGRADATIONS = 30, 10
 REFERENCE = "bicubic"
@@ -26,7 +27,7 @@ def main() -> dict[str, float]:
     """Print the size of the page and the seconds to write it. There is nothing to compare them
     with.
     """
-    loaded = params.load()
+    loaded = creation.load_studies(["systems"])
     cells = [
         cell
         for cell in results.load(params.ROOT / "results")

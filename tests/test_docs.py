@@ -34,6 +34,7 @@ from pipelines.params.degradations import step_classes
 from pipelines.params.protocols import OwnProtocol
 from pipelines.weights.registry import REGISTRY, network_weights
 from pipelines.workspace import studies
+from tests.support import choices
 
 ROOT = params.ROOT
 LISTED = subprocess.run(
@@ -48,7 +49,7 @@ NAMED = {
     "--study": "study",
     "--suite": "suite",
     "--method": "network",
-    "--weights": "weights",
+    "--weights": "weights or experiment",
     "--metrics": "metric",
     "--protocol": "protocol",
     "degrade --recipe": "recipe",
@@ -179,15 +180,21 @@ def _names() -> dict[str, set[str]]:
         for key in ("experiments", "baselines", "externals", "claims")
         for name in tree.get(key) or ()
     }
+    comparisons = {name for tree in trees for name in tree.get("comparisons") or ()}
     networks = {*models.names(), "nearest", "tiny", "swinir", "recurrent"}
     weights = {*REGISTRY, *network_weights()}
     return {
         "study": {study.name for study in shipped},
-        "suite": {name for tree in trees for name in tree.get("suites") or ()} | {"mine"},
+        "suite": {name for tree in trees for name in tree.get("suites") or ()}
+        | comparisons
+        | {"mine"},
         "target": tested
+        | comparisons
+        | params.load().experiments.keys()
         | {"mine_tuned", "thumbnails", *yaml.safe_load(_text("dvc.yaml"))["stages"]},
         "network": networks,
         "weights": weights,
+        "weights or experiment": weights | tested | params.load().experiments.keys(),
         "network or weights": networks | weights,
         "recipe": {*params.load().recipes, "vignette_x4"},
         "data set": set(DATASETS),
@@ -364,10 +371,10 @@ def _placed(example: dict[str, Any]) -> dict[str, Any]:
 
 
 def _check_examples(blocks: Iterable[str]) -> None:
-    """Add YAML examples one after the other to the shipped params.yaml with the study `benchmark`,
+    """Add YAML examples one after the other to the studies `systems` and `benchmark`,
     and check it after each.
     """
-    tree = params.load().model_dump(exclude_unset=True)
+    tree = choices.systems().model_dump(exclude_unset=True)
     tree = _merged(
         tree,
         {

@@ -21,7 +21,7 @@ from pipelines.runtime.tracking import views, web
 from pipelines.support.errors import VSRError
 
 OUT = Path(__file__).parent
-SUITE = "downscaled"
+SUITE = "papers"
 PORT = 5017
 WIDTH, HEIGHT = 1440, 900
 TIMEOUT = 120_000

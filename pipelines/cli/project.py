@@ -72,21 +72,26 @@ def repro(
         list[str] | None,
         typer.Argument(
             metavar="[NAME]...",
-            help="Methods to train, test and report, claims to judge, or stages; with everything "
-            "that they depend on. The whole pipeline by default. If params.yaml lacks one of them, "
-            "the study that defines it is added.",
+            help="Methods to train, test and report, comparisons, claims to judge, or stages; with "
+            "everything that they depend on. The whole pipeline by default. If params.yaml lacks "
+            "one of them, the study that defines it is added.",
         ),
     ] = None,
     suite: Annotated[
         list[str] | None,
         typer.Option(
-            help="Test only on the pairs of this suite; can be repeated. Without a NAME, all "
-            "methods of the suite."
+            help="Test only on the pairs of this suite or comparison; can be repeated. Without a "
+            "NAME, all of its methods."
         ),
     ] = None,
     jobs: Jobs = None,
     dry: Annotated[
-        bool, typer.Option("--dry", help="Only print what would run and the estimated time.")
+        bool,
+        typer.Option(
+            "--dry",
+            help="Only print the experiments of each comparison, what would run, and the estimated "
+            "time.",
+        ),
     ] = False,
     pull: Annotated[
         bool, typer.Option("--pull", help="Download results that the DVC remote already has.")
@@ -128,8 +133,12 @@ def repro(
         options = [f"--suite={name}" for name in suite or ()] + ["--skip-missing"] * skip_missing
         return scratch.run(root, loaded, [*options, "--", *(targets or ())], jobs, pull)
     suites = [params.entry("suite", loaded.suites, name) for name in suite or loaded.suites]
+    compared = [name for name in targets or () if name in loaded.comparisons]
+    if compared and not suite and compared == targets:  # not the other suites of their references
+        suites = [loaded.suites[name] for name in compared]
+    targets = _with_methods_of_comparisons(loaded, targets or [])
     if suite:
-        targets = _of_suites(loaded, suite, targets or [])
+        targets = _of_suites(loaded, suite, targets)
     claims = {name: loaded.suite_of(name) for name in targets or () if name in loaded.claims}
     if claims:
         suites += claims.values()
@@ -138,6 +147,8 @@ def repro(
             for name in targets or ()
             for method in (claims[name].methods if name in claims else [name])
         ]
+    if dry:
+        _describe_comparisons(loaded, targets)
     ensure_repository(root)
     if not reproduce(
         root, jobs, targets or (), suites, dry=dry, pull=pull, push=push, skip_missing=skip_missing
@@ -155,6 +166,24 @@ def repro(
         print("MLflow:  vsr ui")
 
 
+def _with_methods_of_comparisons(loaded: Params, targets: list[str]) -> list[str]:
+    """Replace the name of each comparison among the targets by the rows of its table."""
+    replaced = []
+    for name in targets:
+        replaced += loaded.suites[name].methods if name in loaded.comparisons else [name]
+    return list(dict.fromkeys(replaced))
+
+
+def _describe_comparisons(loaded: Params, targets: list[str]) -> None:
+    """Print the experiments of the comparisons that the targets belong to; of all without any."""
+    from pipelines.params.comparisons import description
+
+    named = {loaded.compared[name].comparison for name in targets if name in loaded.compared}
+    for key in loaded.comparisons:
+        if key in named or not targets:
+            print(*description.lines(loaded, key), "", sep="\n")
+
+
 def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[str]:
     """Return the targets to run for `--suite`: those given, or else all methods of the suites.
 
@@ -164,9 +193,12 @@ def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[st
     methods = dict.fromkeys(method for name in suites for method in loaded.suites[name].methods)
     for target in targets:
         if target in loaded.tested and target not in methods:
+            key = f"suites.{suites[0]}.methods"
+            if suites[0] in loaded.comparisons:
+                key = f"comparisons.{suites[0]}.references"
             raise VSRError(
                 f"{target} is not a method of the suite {' or '.join(suites)}: add it to "
-                f"`suites.{suites[0]}.methods` in params.yaml, or choose another --suite."
+                f"`{key}` in params.yaml, or choose another --suite."
             )
     return targets or list(methods)
 

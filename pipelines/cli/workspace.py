@@ -151,11 +151,13 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
     loaded = params.load()
     known = {*loaded.tested, *loaded.corpora, *loaded.degradations, *loaded.tests.degradations}
     known |= {*loaded.masks, *loaded.flows, *loaded.starts, *loaded.joins, *loaded.latents}
-    known |= {*loaded.claims, *loaded.priors}
+    known |= {*loaded.claims, *loaded.priors, *loaded.comparisons, *loaded.experiments}
+    # A study cannot add a method to a comparison that the workspace has.
+    generated = tuple(f"{key}_" for key in loaded.comparisons)
     names = []
     for target in targets:
         parts = keys(target) if "@" in target else [target]
-        names += [name for name in parts if name not in known]
+        names += [name for name in parts if name not in known and not name.startswith(generated)]
     lacking = [suite for suite in suites if suite not in loaded.suites]
     if not (names or lacking):
         return loaded

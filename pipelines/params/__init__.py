@@ -165,7 +165,8 @@ class Params(Strict):
     cells: Literal["all", "named"] | None = None
     """Which method is tested on which pair. By default, `all` methods are tested on all test pairs.
     With `named`, a method that a suite or claim lists is tested only on the pairs of those suites
-    and claims. LR clips and priors that nothing reads are then not made."""
+    and claims. LR clips and priors that nothing reads are then not made. With `comparisons`, the
+    default is `named`."""
     suites: dict[Name, Suite] = {}
     """The tables of the report."""
     claims: dict[Name, Claim] = {}

@@ -24,12 +24,10 @@ from pipelines.support import checkout
 from pipelines.support.disk import atomic
 from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
+from pipelines.workspace.yaml_editor import value_at
 
 STARTER = "starter"
 """The study that a new workspace gets by default."""
-
-SYSTEMS = "systems"
-"""The name under which the shipped params.yaml is offered as a study."""
 
 OF_PAPER_SIZE = {"ada_vsr", "dap", "dcgu", "published", "rdg", "rivals", "sdatc", "seem", "star"}
 """The studies that are meant for a GPU cluster."""
@@ -88,8 +86,15 @@ class Study:
 
     @property
     def names(self) -> set[str]:
-        """The names of all entries that the study defines: corpora, methods, suites and so on."""
-        return {name for keys in (*_MAPS, *_LISTS) for name in _at(self.tree, keys)}
+        """The names of all entries that the study defines: corpora, methods, suites and so on.
+
+        They include the experiment that a comparison generates for each of its methods.
+        """
+        names = {name for keys in (*_MAPS, *_LISTS) for name in value_at(self.tree, keys)}
+        for key, entry in self.tree.get("comparisons", {}).items():
+            comparison = params.Comparison.model_validate(entry)
+            names.update(f"{key}_{each.method}" for each in comparison.methods)
+        return names
 
 
 @dataclass
@@ -110,9 +115,7 @@ class Merged:
 @cache
 def shipped() -> dict[str, Study]:
     """All shipped studies, keyed by name."""
-    files = {file.stem: file for file in (checkout.SHIPPED / "studies").glob("*.yaml")} | {
-        SYSTEMS: checkout.SHIPPED / "params.yaml"
-    }
+    files = {file.stem: file for file in (checkout.SHIPPED / "studies").glob("*.yaml")}
     texts = {name: file.read_text(encoding="utf-8") for name, file in sorted(files.items())}
     return {
         name: Study(name, text, yaml.load(text, yaml.CSafeLoader)) for name, text in texts.items()
@@ -159,9 +162,9 @@ def merge(text: str, names: Iterable[str]) -> Merged:
     for study in [named(name) for name in names]:
         tree = yaml.load(merged.text, yaml.CSafeLoader)
         for keys in _LISTS:
-            _extend(merged, keys, _at(tree, keys), _at(study.tree, keys))
+            _extend(merged, keys, value_at(tree, keys), value_at(study.tree, keys))
         for keys, name, entry in _entries(study):
-            existing = _at(tree, keys).get(name)
+            existing = value_at(tree, keys).get(name)
             if existing is None:
                 merged.text = yaml_editor.with_entry(
                     merged.text, keys, yaml_editor.entry_of(study.text, (*keys, name))
@@ -212,20 +215,23 @@ def add(root: Path, names: Collection[str]) -> Merged:
     A file of that code which the workspace already has stays as it is.
 
     Raises:
-        VSRError: params.yaml is or would become invalid, or `merge` fails. The file is unchanged.
+        VSRError: params.yaml is or would become invalid, a comparison would get other priors, or
+            `merge` fails. The file is unchanged.
     """
     path = root / "params.yaml"
-    params.load(path)
+    before = params.load(path)
     merged = merge(path.read_text(encoding="utf-8"), names)
     if merged.added:
         try:
-            yaml_editor.save(root, recipes(root, names) | {Path(path.name): merged.text})
+            texts = recipes(root, names) | {Path(path.name): merged.text}
+            _check_same_priors(before, yaml_editor.check(root, texts))
         except VSRError as error:
             raise VSRError(
                 f"{' and '.join(names)} cannot be added to this workspace "
                 f"({str(error).rstrip('.')}): correct that, or make a workspace "
                 f"of its own with `vsr init DIR --study {' --study '.join(names)}`."
             ) from error
+        yaml_editor.write(root, texts)
     for file, text in code(names).items():
         if not (root / file).exists():
             (root / file).parent.mkdir(parents=True, exist_ok=True)
@@ -234,6 +240,18 @@ def add(root: Path, names: Collection[str]) -> Merged:
         elif (root / file).read_bytes() != text.encode():
             merged.kept.append(file.as_posix())
     return merged
+
+
+def _check_same_priors(before: params.Params, after: params.Params) -> None:
+    """Raise `VSRError` if a new entry `sam` or `raft` replaces the default of a comparison."""
+    for name, place in before.compared.items():
+        old_names, new_names = (each.experiments[name].prior_names for each in (before, after))
+        for old, new in zip(old_names, new_names, strict=True):
+            if before.priors.get(old) != after.priors.get(new):
+                raise VSRError(
+                    f"its prior {new} would replace {old} in the comparison {place.comparison}, "
+                    f"unless `priors` has the entry `{new}: {old}`."
+                )
 
 
 def _written_out(keys: tuple[str, ...], entry: Any) -> Any:
@@ -246,7 +264,9 @@ def _written_out(keys: tuple[str, ...], entry: Any) -> Any:
 
 
 def _entries(study: Study) -> Iterator[tuple[tuple[str, ...], str, Any]]:
-    return ((keys, name, entry) for keys in _MAPS for name, entry in _at(study.tree, keys).items())
+    return (
+        (keys, name, entry) for keys in _MAPS for name, entry in value_at(study.tree, keys).items()
+    )
 
 
 def _extend(
@@ -255,10 +275,3 @@ def _extend(
     if new := [name for name in wanted if name not in existing]:
         merged.text = yaml_editor.with_items(merged.text, keys, new)
         merged.added += [".".join((*keys, name)) for name in new]
-
-
-def _at(tree: Any, keys: tuple[str, ...]) -> Any:
-    """The value at a path of keys in nested dicts, or {} if it is missing."""
-    for key in keys:
-        tree = tree.get(key) or {}
-    return tree

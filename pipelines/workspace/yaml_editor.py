@@ -47,6 +47,13 @@ def values_of(text: str) -> Any:
     return _unshared(YAML(typ="safe").load(text))
 
 
+def value_at(tree: Any, keys: Keys) -> Any:
+    """The value at a path of keys in nested dicts, or {} if it is missing."""
+    for key in keys:
+        tree = tree.get(key) or {}
+    return tree
+
+
 def with_values(text: str, values: Mapping[str, Any]) -> str:
     """Edit a YAML text as little as possible so that it parses (`values_of`) to `values`.
 
@@ -67,8 +74,13 @@ def with_values(text: str, values: Mapping[str, Any]) -> str:
 
 
 def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
-    """Append `items` to the list at `keys`, except those already in it. Raises like `with_values`."""
+    """Append `items` to the list at `keys`, except those already in it.
+
+    A missing list is added, with the mappings above it. Raises like `with_values`.
+    """
     values = values_of(text)
+    if items and keys[0] not in values:
+        return _with_section(text, keys[:-1], f"{keys[-1]}: {flow(list(items))}")
     parent = _value(values, keys[:-1])
     existing = parent.get(keys[-1], [])
     new = [item for item in items if item not in existing]
@@ -79,12 +91,14 @@ def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
 def with_entry(text: str, keys: Keys, entry: str) -> str:
     """Append `entry`, unindented `key: value` text of one or more lines, to the mapping at `keys`.
 
-    A missing top-level mapping is added, since params.yaml may leave out its empty sections.
+    A missing mapping is added, since params.yaml may leave out its empty sections.
     Raises like `with_values`.
     """
     key, node = _entry_nodes(text, keys)
     if key is None and len(keys) == 1:
-        return f"{text.rstrip()}\n\n{keys[0]}:\n{textwrap.indent(entry, '  ')}\n"
+        return _with_section(text, keys, entry)
+    if key is None and keys[-1] not in value_at(values_of(text), keys[:-1]):
+        return with_entry(text, keys[:-1], f"{keys[-1]}:\n{textwrap.indent(entry, '  ')}")
     lines = text.splitlines()
     if isinstance(node, yaml.MappingNode) and node.start_mark.index > key.start_mark.index:
         row, start, end = node.start_mark.line, node.start_mark.column, node.end_mark.column
@@ -99,6 +113,13 @@ def with_entry(text: str, keys: Keys, entry: str) -> str:
     parent = _value(values, keys[:-1])
     parent[keys[-1]] = (parent.get(keys[-1]) or {}) | values_of(entry)
     return with_values(text, values)
+
+
+def _with_section(text: str, keys: Keys, entry: str) -> str:
+    """Append `entry` to a text, inside new mappings at `keys`."""
+    for key in reversed(keys):
+        entry = f"{key}:\n{textwrap.indent(entry, '  ')}"
+    return f"{text.rstrip()}\n\n{entry}\n"
 
 
 def entry_of(text: str, keys: Keys) -> str:

@@ -273,7 +273,7 @@ def with_priors_and_a_claim(tree):
             "metric": "psnr",
         }
     }
-    shipped = choices.shipped(ROOT)
+    shipped = choices.shipped(ROOT, choices.SYSTEMS)
     tree["priors"] = shipped["priors"]
     tree["priors"]["raft"]["enlarge"] = 2
     tree["degradations"] = tree["tests"]["degradations"] = ["bi_x4", "bi_x4_t2"]

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from pipelines import params
 from pipelines.clips import fit
 from stages import restore
+from tests.support import choices
 from tests.support.moving import black_store
 from tests.support.stage_stubs import job
 
 
 def test_a_method_has_its_prior_only_where_that_can_exist(tmp_path: Path) -> None:
     def priors(method, degradation, keyword):
-        cell = job(f"restore@{method}-parallax-{degradation}", tmp_path, params.load())
+        cell = job(f"restore@{method}-parallax-{degradation}", tmp_path, choices.systems())
         return restore._priors(cell, {"priors": [keyword]})
 
     masks = tmp_path / "data/priors/segments/lr/parallax/bi_x4"

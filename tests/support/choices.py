@@ -2,27 +2,44 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any
 
 from yaml import CSafeDumper, CSafeLoader, dump, load
 
-from pipelines.params import FILES, ROOT
+from pipelines.params import FILES, ROOT, Params
+from pipelines.workspace import yaml_editor
 
 Tree = dict[str, Any]
 RELEASED = Path(__file__).parents[1] / "released" / "params_d887e7c.yaml"
+SYSTEMS = ROOT / "studies" / "systems.yaml"
+"""A whole params.yaml with hand-written priors, experiments, baselines, tests and suites."""
 
 
-def shipped(root: Path | None = None) -> Tree:
+def systems() -> Params:
+    """The params of the study `systems`."""
+    return yaml_editor.check(ROOT, {Path("params.yaml"): SYSTEMS.read_text()})
+
+
+def put_systems(folder: Path) -> Path:
+    """Make a folder a workspace of the study `systems`; returns the path of its params.yaml."""
+    shutil.copytree(ROOT / "recipes", folder / "recipes", dirs_exist_ok=True)
+    shutil.copy(ROOT / "dvc.yaml", folder)
+    return Path(shutil.copy(SYSTEMS, folder / "params.yaml"))
+
+
+def shipped(root: Path | None = None, file: Path | str = "params.yaml") -> Tree:
     """What a workspace has, the maps that have files of their own among it. By default the
     params.yaml of release d887e7c, which has a small experiment for every kind of method.
+    `shipped(ROOT, SYSTEMS)` is that study.
     """
-    tree = load((root / "params.yaml" if root else RELEASED).read_text(), CSafeLoader)
+    tree = load((root / file if root else RELEASED).read_text(), CSafeLoader)
     tree.pop("version", None)
     if not root:
         tree["corpora"]["parallax"]["source"] = "data/code/parallax.json"
     return tree | {
-        name: load(((root or ROOT) / file).read_text(), CSafeLoader) for name, file in FILES.items()
+        name: load(((root or ROOT) / path).read_text(), CSafeLoader) for name, path in FILES.items()
     }
 
 

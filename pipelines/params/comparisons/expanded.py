@@ -33,7 +33,7 @@ class Expanded:
         tree["degradations"] = _joined(listed.degradations, generated.degradations)
         tested = _joined(listed.tests.degradations, generated.tested_degradations)
         tree["tests"] = {**tree["tests"], "degradations": tested}
-        if not (listed.cells or listed.suites or listed.claims):
+        if listed.cells is None:
             tree["cells"] = "named"  # else LR clips would be made that nothing reads
         keys = {".".join(path) for path in generated.entries}
         return Expanded(tree, frozenset({*keys, "tests.degradations"}), generated.compared)

@@ -61,8 +61,11 @@ class Trainings:
                 "prior": self._priors(stage),
                 "start": self._later_start(names[index - 1], stage, learnt) if index else start,
                 "seed": seed,
-                "tested_under": tested if names[index] == name else [],
             }
+            if names[index] != name:
+                entry["tested_under"] = []
+            elif self.comparison.train == "each":  # else other suites may test it under more
+                entry["tested_under"] = tested
             recipe = self.generated.profile(stage.method, stage.profile).training
             if self.comparison.training != PAPERS or recipe is None:
                 entry["training"] = self._within_budget(index)

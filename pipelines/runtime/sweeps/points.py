@@ -62,16 +62,18 @@ class Point:
         """The names of the entries of `experiments` whose trainings the sweep compares.
 
         If the point has `train@` targets, these name them. Otherwise they are the experiments whose
-        entry or profile has a swept key. If no experiment has one, the key belongs to an earlier
-        stage, such as a degradation, and all experiments count.
+        entry, profile or comparison has a swept key. If no experiment has one, the key belongs to
+        an earlier stage, such as a degradation, and all experiments count.
         """
         named = [StageName(stage).key for stage in self.targets if creates_by_training(stage)]
         trained = [name for name in named if name in loaded.experiments]
         if trained:
             return trained
         for name, entry in loaded.experiments.items():
-            prefixes = (f"experiments.{name}.", f"{entry.method}.{entry.profile}.")
-            if any(key.startswith(prefixes) for key in self.values):
+            prefixes = [f"experiments.{name}.", f"{entry.method}.{entry.profile}."]
+            if name in loaded.compared:
+                prefixes.append(f"comparisons.{loaded.compared[name].comparison}.")
+            if any(key.startswith(tuple(prefixes)) for key in self.values):
                 trained.append(name)
         return trained or list(loaded.experiments)
 

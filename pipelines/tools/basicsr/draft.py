@@ -86,10 +86,9 @@ class Draft:
     def test_given_clips(self) -> None:
         """Add the LR clips that come with a corpus to the tested degradations."""
         keys = ("tests", "degradations")
-        tested = self._values[PARAMS]["tests"]["degradations"]
-        if params.GIVEN not in tested:
-            tested.append(params.GIVEN)
+        if params.GIVEN not in self._at(PARAMS, keys):
             self._texts[PARAMS] = yaml_editor.with_items(self._texts[PARAMS], keys, [params.GIVEN])
+            self._values[PARAMS] = yaml_editor.values_of(self._texts[PARAMS])
             self.added.setdefault(PARAMS, {})[keys] = [f"- {params.GIVEN}"]
 
     def check(self) -> params.Params:
@@ -101,11 +100,8 @@ class Draft:
         changed = {file: text for file, text in self._texts.items() if file in self.added}
         yaml_editor.write(self._root, changed)
 
-    def _at(self, file: Path, keys: tuple[str, ...]) -> dict[str, Any]:
-        values = self._values[file]
-        for key in keys:
-            values = values.get(key) or {}
-        return values
+    def _at(self, file: Path, keys: tuple[str, ...]) -> Any:
+        return yaml_editor.value_at(self._values[file], keys)
 
     def _add(self, file: Path, keys: tuple[str, ...], name: str, entry: Any, text: str) -> None:
         existing = self._at(file, keys).get(name)

@@ -397,13 +397,14 @@ def _methods(known: params.Params, scale: int) -> list[str]:
     """Return the methods that existing suites test at this scale, in the order of params.yaml.
 
     Degradations that drop frames do not count, nor do external methods that cannot be run on new
-    clips.
+    clips, nor experiments that are `tested_under` certain degradations only.
     """
     in_suites = set()
     for suite in known.suites.values():
         for degradation in suite.degradations:
             if reduces(known, degradation, scale):
                 in_suites |= set(suite.methods)
+    in_suites -= {name for name, each in known.experiments.items() if each.tested_under}
     commands = {
         name
         for name, external in known.externals.items()

@@ -19,6 +19,7 @@ from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.priors import computed, flows, kinds
 from pipelines.restoring import measure
 from pipelines.training import saved_network
+from tests.support import choices
 from tests.support.front_door import (
     Vsr,
     cut,
@@ -31,6 +32,12 @@ from tests.support.front_door import (
     round_half_up,
     tree,
 )
+
+
+@pytest.fixture
+def with_priors(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The working directory is a workspace of the study `systems`."""
+    monkeypatch.chdir(choices.put_systems(tmp_path_factory.mktemp("systems")).parent)
 
 
 @pytest.mark.slow
@@ -282,6 +289,7 @@ def _guided(tmp: Path) -> Path:
     return tmp / "guided.safetensors"
 
 
+@pytest.mark.usefixtures("with_priors")
 def test_masks_are_computed_from_the_footage(vsr: Vsr, tmp_path: Path) -> None:
     from skimage.segmentation import felzenszwalb
 
@@ -322,6 +330,7 @@ def _trained(folder: Path, name: str, prior: dict[str, Any], **options: Any) -> 
     return folder / saved_network.WEIGHTS
 
 
+@pytest.mark.usefixtures("with_priors")
 def test_the_prior_of_the_training_is_used(vsr: Vsr, tmp_path: Path) -> None:
     """It is read from the training record. The restored frames match those from the flow that the
     stage would store.
@@ -352,6 +361,7 @@ def test_the_prior_of_the_training_is_used(vsr: Vsr, tmp_path: Path) -> None:
     assert np.abs(found - expected).max() <= 1 and np.abs(found - still).max() > 2
 
 
+@pytest.mark.usefixtures("with_priors")
 def test_several_priors_of_the_training_are_used(vsr: Vsr, tmp_path: Path) -> None:
     priors = params.load().priors
     parts = [
@@ -376,6 +386,7 @@ def test_several_priors_of_the_training_are_used(vsr: Vsr, tmp_path: Path) -> No
     assert "takes flow: add a model" in error(partly)
 
 
+@pytest.mark.usefixtures("with_priors")
 def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) -> None:
     source = put(tmp_path / "lr", moving(3, 24, 32))
     model = params.load().priors["segments"].model_dump()
@@ -481,6 +492,7 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
         (lambda tmp, tiny: ["bicubic", "--device", "tpu"], "unknown device 'tpu'"),
     ],
 )
+@pytest.mark.usefixtures("with_priors")
 def test_methods_that_cannot_run(
     vsr: Vsr, tmp_path: Path, tiny: Path, words: Callable[[Path, Path], list[object]], told: str
 ) -> None:

@@ -31,6 +31,7 @@ from pipelines.restoring.meta_counters import work
 from pipelines.restoring.pair_worker import Restore
 from pipelines.training import experiment
 from stages import restore
+from tests.support import choices
 from tests.support.front_door import Vsr, error
 from tests.support.moving import black_store, picture
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
@@ -147,7 +148,7 @@ def test_only_star_on_its_corpus_depends_on_the_prompt() -> None:
         name: params.Baseline(method=name, profile="published", prior="none")
         for name in ("star", "bicubic")
     }
-    loaded = params.load().model_copy(
+    loaded = choices.systems().model_copy(
         update={"corpora": corpora, "baselines": baselines, "experiments": {}}
     )
     found = {

@@ -15,6 +15,7 @@ from pipelines.graph.registry import all_kinds, kind_of, kind_writing
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.support import checkout, layout
+from tests.support import choices
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -34,7 +35,7 @@ def test_every_kind_has_its_module(kind):
 
 
 def test_a_stage_depends_only_on_what_it_reads():
-    loaded = params.load()
+    loaded = choices.systems()
     both = params.Baseline(method="seem_lite", profile="shipped", prior=["motion", "segments"])
     loaded = loaded.model_copy(update={"baselines": loaded.baselines | {"both": both}})
     graph = dvc_yaml.cells(Study(loaded))["graph"]

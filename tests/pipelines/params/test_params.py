@@ -17,6 +17,8 @@ from pipelines import params
 from pipelines.evaluation import protocols
 from pipelines.support.errors import VSRError
 from pipelines.training.optimisation import groups
+from pipelines.weights import catalogue
+from pipelines.workspace import costs, studies
 from tests.support import choices
 
 SHIPPED = params.ROOT / "params.yaml"
@@ -298,9 +300,9 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(
 )
 def test_faults_are_named(tmp_path: Path, old: str, new: str, message: str) -> None:
     found = False
+    choices.put_systems(tmp_path)
     for name in ("params.yaml", *map(str, params.FILES.values())):
-        text = (params.ROOT / name).read_text()
-        (tmp_path / name).parent.mkdir(exist_ok=True)
+        text = (tmp_path / name).read_text()
         (tmp_path / name).write_text(text if found else text.replace(old, new, 1))
         found = found or old in text
     assert found, f"nothing to replace: {old}"
@@ -494,25 +496,14 @@ def test_maps_with_files_of_their_own_are_not_in_params_yaml(tmp_path: Path) -> 
 
 
 def test_params_yaml_is_read_in_two_minutes() -> None:
-    assert len(SHIPPED.read_text().splitlines()) <= 170  # a line for each experiment
+    assert len(SHIPPED.read_text().splitlines()) <= 40
 
 
-def test_the_demo_is_of_known_methods_and_suites() -> None:
+def test_the_demo_is_the_study_papers_and_downloads_nothing() -> None:
+    assert SHIPPED.read_text() == studies.named("papers").text
     loaded = params.load(SHIPPED)
-    chosen = dict(
-        re.findall(
-            r"^(DEMO|DEMO_SUITES) := (.+)$",
-            (params.ROOT / "Makefile").read_text(),
-            re.MULTILINE,
-        )
-    )
-    suites = [loaded.suites[name] for name in chosen["DEMO_SUITES"].split()]
-    demo = set(chosen["DEMO"].split())
-    assert not any(
-        hasattr(loaded.priors.get(loaded.tested[name].prior), "weights") for name in demo
-    )  # it downloads nothing
-    assert demo <= {method for suite in suites for method in suite.methods}
-    assert all(len(demo & set(suite.methods)) >= 2 for suite in suites)
+    assert len(loaded.compared) == 9 and list(loaded.suites) == ["papers"]
+    assert not costs.footage(loaded) and set(costs.weights(loaded)) <= catalogue.SHIPPED.keys()
 
 
 def test_missing_file(tmp_path: Path) -> None:
@@ -525,7 +516,7 @@ def test_every_map_of_params_drives_the_graph() -> None:
     entry.
     """
     text = (params.ROOT / "dvc.yaml").read_text()
-    loaded = yaml.safe_load(SHIPPED.read_text())
+    loaded = yaml.safe_load(choices.SYSTEMS.read_text())
     kinds = {
         "corpora": "ingest",
         "degradations": "degrade",

@@ -10,13 +10,14 @@ from pipelines.graph.contents import StoredClip, combined
 from pipelines.priors import assignment, kinds
 from pipelines.runtime.scheduler import readiness
 from pipelines.support.errors import VSRError
+from tests.support import choices
 
 OWN = params.OwnPrior(backend="own", code="networks/mine.py:f", takes="frame")
 
 
 @pytest.fixture(scope="module")
 def loaded():
-    shipped = params.load()
+    shipped = choices.systems()
     return shipped.model_copy(update={"priors": shipped.priors | {"a": OWN, "b": OWN}})
 
 

@@ -14,7 +14,6 @@ import torch
 from torch import Tensor
 
 from models.common.warp import flow_warp
-from pipelines import params
 from pipelines.clips import synthetic
 from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
@@ -26,6 +25,7 @@ from pipelines.runtime.tracking import priors
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import PairCrops
 from pipelines.training.batches.windows import Orientation
+from tests.support import choices
 
 
 def test_lists_are_bounded_and_keep_the_order() -> None:
@@ -304,7 +304,7 @@ def test_records_say_which_prior_a_network_learnt_with(
     """
     store = tmp_path / "store"
     _store(store, **model, crop=[16, 16])
-    assert priors.learnt_with(name, store, params.load()) == {
+    assert priors.learnt_with(name, store, choices.systems()) == {
         "kind": kind,
         "name": name,
         "model": model,

@@ -3,9 +3,10 @@
 import numpy as np
 import pytest
 
-from pipelines import params, weights
+from pipelines import weights
 from pipelines.priors import masks
 from pipelines.support.errors import VSRError
+from tests.support import choices
 
 Y, X = np.mgrid[:54, :96]
 SHAPES = {
@@ -35,7 +36,7 @@ def test_real_weights_find_known_shapes(backend, name, side, monkeypatch):
     for colour, shape in SHAPES.items():
         frame[shape] = colour
     changes = {"backend": backend, "weights": name, "side": side, "points_per_side": 3}
-    model = params.load().priors["sam_tiny"].model_copy(update=changes)
+    model = choices.systems().priors["sam_tiny"].model_copy(update=changes)
     found = masks.Masks(model, "cpu").frame(frame)["masks"]
     for shape in SHAPES.values():
         assert max((mask & shape).sum() / (mask | shape).sum() for mask in found) > 0.9

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import numpy as np
 
-from pipelines import params as schema
-from pipelines.params import ROOT
 from pipelines.priors.picture import masks_overlay
 from pipelines.report.render import gallery
-from tests.support import moving
+from tests.support import choices, moving
 from tests.support.front_door import stored
 
 
 def test_every_panel_shows_the_same_moment(tmp_path, monkeypatch):
-    params = schema.load(ROOT / "params.yaml")
+    params = choices.systems()
     data = tmp_path / "data"
     frames = [np.full((32, 48, 3), 10 * index, np.uint8) for index in range(7)]
     small = [frame[::4, ::4] for frame in frames]
@@ -33,7 +31,7 @@ def test_every_panel_shows_the_same_moment(tmp_path, monkeypatch):
 
 
 def test_masks_and_flow_are_those_of_the_stores(tmp_path):
-    params = schema.load(ROOT / "params.yaml")
+    params = choices.systems()
     data = tmp_path / "data"
     hr = moving.hr_store(data / "hr/mine")
     lr = moving.lr_store(hr, data / "lr/mine/bi_x4")

@@ -12,17 +12,15 @@ from pydantic import TypeAdapter
 from skimage.color import deltaE_ciede2000, rgb2lab
 
 from models.common.registry import network_class
-from pipelines import params as schema
 from pipelines.evaluation import results as reading
-from pipelines.params import ROOT
 from pipelines.params.degradations import Recipe
 from pipelines.report.analysis import colours, gains, recipes, titles
-from tests.support import fabricated
+from tests.support import choices, fabricated
 
 
 @pytest.fixture(scope="module")
 def demo():
-    return schema.load(ROOT / "params.yaml")
+    return choices.systems()
 
 
 def record(network, profile, weights=None):
@@ -138,6 +136,6 @@ def test_gains_are_over_bicubic_or_plain_interpolation_or_absent(demo, tmp_path)
 
 
 def test_a_fine_tuned_baseline_says_what_it_was_tuned_for():
-    demo = schema.load(ROOT / "params.yaml")
+    demo = choices.systems()
     assert titles.of_method(demo, "lite_clean") == "Lite"
     assert titles.of_method(demo, "lite_tuned_bd") == "Lite, tuned for Gaussian blur σ 1.6"

@@ -15,6 +15,7 @@ from pipelines.runtime.storage.cache import Cache
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.tools.footage import users_code
+from tests.support import choices
 
 
 @pytest.fixture
@@ -104,7 +105,9 @@ def test_the_list_of_a_corpus_in_a_bucket_counts(root, stage):
 
 @pytest.mark.parametrize("file", ["model.safetensors", "config.json"])
 def test_a_folder_of_weights_counts_by_its_content_and_as_it_was_where_it_is_missing(root, file):
-    published = next(each for each in params.load().priors.values() if isinstance(each, params.Sam))
+    published = next(
+        each for each in choices.systems().priors.values() if isinstance(each, params.Sam)
+    )
     load(root, priors={"mine": published.model_dump(exclude_none=True) | {"weights": "../sam"}})
     folder, path = root.parent / "sam", fingerprints.PRIORS / "mine.json"
     folder.mkdir()

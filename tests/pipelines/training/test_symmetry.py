@@ -15,6 +15,7 @@ from pipelines import params
 from pipelines.degradations import filtering
 from pipelines.training.batches import symmetry
 from pipelines.training.experiment import Setup
+from tests.support import choices
 from tests.support.moving import store, training
 
 MIRRORS = {"horizontal", "vertical"}
@@ -105,7 +106,7 @@ def test_an_experiment_trains_on_its_own_blur(degradation, keys, is_kept, tmp_pa
         "experiments": {"mine": experiment},
         "recipes": {"streak": anisotropic(4, 0.8, 0)},
     }
-    setup = Setup(params.load().model_copy(update=changes), "mine", tmp_path)
+    setup = Setup(choices.systems().model_copy(update=changes), "mine", tmp_path)
     build, record = setup.plan(profile.training, None, [])
     lr = build().batch(0, range(24), torch.device("cpu"))["lr"]
     # A horizontal blur leaves less detail along the rows than along the columns.

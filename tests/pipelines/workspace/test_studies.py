@@ -9,9 +9,9 @@ import yaml
 from pipelines import params
 from pipelines.evaluation import protocols
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.workspace import costs, creation, studies, yaml_editor
+from tests.support import choices
 from tests.support.front_door import error
 from tests.support.project import recall_analyses
 
@@ -37,13 +37,15 @@ def test_there_is_a_study_for_every_paper():
         *PAPERS,
         *PRETRAINED,
         *CLAIMS,
+        "initial_checkpoints",
         "lite",
         "lite_fast_v2",
         "lite_video_v2",
         "own_method",
         "shipped",
         studies.STARTER,
-        studies.SYSTEMS,
+        "papers",
+        "systems",
     }
     assert {
         name for name, study in studies.shipped().items() if not study.embedded
@@ -67,8 +69,8 @@ def test_every_study_has_a_graph(root, name):
 
 
 @pytest.mark.slow
-def test_the_shipped_params_have_every_system():
-    loaded = params.load(checkout.SHIPPED / "params.yaml")
+def test_the_study_systems_has_every_system():
+    loaded = choices.systems()
     assert costs.stages(loaded) <= 350
     methods = {each.method for each in loaded.tested.values()}
     assert methods >= {"ada_lite", "rdg_lite", "seem_lite", "sdatc_lite", "star_lite"}

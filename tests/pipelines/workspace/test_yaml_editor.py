@@ -116,7 +116,7 @@ def test_only_the_lines_of_the_value_and_of_those_who_shared_it_change(keys, val
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("file", ["params.yaml", *map(str, params.FILES.values())])
+@pytest.mark.parametrize("file", ["studies/systems.yaml", *map(str, params.FILES.values())])
 def test_values_of_the_shipped_files_can_be_set_and_all_comments_stay(file):
     text = (params.ROOT / file).read_text()
     tree = wanted = yaml_editor.values_of(text)

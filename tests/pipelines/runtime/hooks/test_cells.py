@@ -14,15 +14,13 @@ from pipelines.params.cells import select
 from pipelines.runtime.dvc import cells_file, folder_hash, sources
 from pipelines.support.errors import VSRError
 from pipelines.workspace import costs, creation, studies
+from tests.support import choices
 from tests.support.project import ROOT
 
 
 @pytest.fixture
 def root(tmp_path):
-    shutil.copytree(ROOT / "recipes", tmp_path / "recipes")
-    for file in "dvc.yaml", "params.yaml":
-        shutil.copy(ROOT / file, tmp_path)
-    return tmp_path
+    return choices.put_systems(tmp_path).parent
 
 
 def edited(root, edit=lambda tree: None):
@@ -42,15 +40,20 @@ def graph(root):
 
 
 def test_the_committed_file_is_that_of_the_committed_params(root):
+    shutil.copy(ROOT / "params.yaml", root)
     cells_file.refresh(root, edited(root))
     assert (root / "cells.json").read_text() == (ROOT / "cells.json").read_text()
 
 
 def test_all_studies_name_their_cells():
-    assert {each.tree.get("cells") for each in studies.shipped().values()} == {"named"}
+    for each in studies.shipped().values():
+        cells = each.tree.get("cells") or creation.load_studies([], each.text).cells
+        assert cells == "named", each.name
 
 
-@pytest.mark.parametrize(("name", "most"), [("systems", 160), ("dcgu", 300), ("seven", 200)])
+@pytest.mark.parametrize(
+    ("name", "most"), [("papers", 175), ("systems", 160), ("dcgu", 300), ("seven", 200)]
+)
 def test_the_stages_of_large_studies(root, name, most):
     assert costs.stages(study(root, name)) <= most
 

@@ -35,6 +35,7 @@ from pipelines.support.machine import cuda
 from pipelines.training import saved_network
 from pipelines.workspace import creation
 from stages.evaluation.score_clips import runs_network
+from tests.support import choices
 from tests.support.moving import schedule
 
 without_gpu = pytest.mark.skipif(torch.cuda.is_available(), reason="needs a machine without a GPU")
@@ -278,7 +279,7 @@ def test_the_cpu_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_only_short_recipes_train_on_a_cpu_unasked(monkeypatch: pytest.MonkeyPatch) -> None:
     listed(monkeypatch, {"CPU": 8})
-    loaded = params.load()
+    loaded = choices.systems()
     recipes = [
         (name, each.training)
         for profiles in loaded.methods.values()

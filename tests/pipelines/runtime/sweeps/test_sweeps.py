@@ -4,10 +4,10 @@ import pytest
 import yaml
 from dvc.utils.hydra import apply_overrides
 
-from pipelines import params
 from pipelines.runtime.sweeps import overrides, scores
 from pipelines.runtime.sweeps.points import Point
 from pipelines.support.errors import VSRError
+from tests.support import choices
 
 PARENT = {"rate": 1, "optimiser": {"kind": "adam", "decay": 0}, "losses": [{"weight": 1}]}
 
@@ -45,7 +45,7 @@ def test_a_misspelt_profile_is_not_created():
 
 
 def test_a_point_says_how_to_get_validation_clips():
-    loaded = params.load().model_copy(deep=True)
+    loaded = choices.systems().model_copy(deep=True)
     name, entry = next(iter(loaded.experiments.items()))
     override = f"{entry.method}.{entry.profile}.training.rate=1"
     point = Point.of("rate-2", [override], [f"dvc.yaml:train@{name}"])

@@ -42,8 +42,8 @@ SUITE = {"methods": list(METHODS), "corpora": ["parallax"], "degradations": ["cr
 
 
 def study(**suites) -> Params:
-    """The repository's params, with other suites."""
-    tree = choices.shipped(ROOT)
+    """The study `systems`, with other suites."""
+    tree = choices.shipped(ROOT, choices.SYSTEMS)
     tree["suites"] = {key: {"title": key, **SUITE, **suite} for key, suite in suites.items()}
     return Params.model_validate(tree)
 
@@ -146,7 +146,7 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
 
 @pytest.mark.slow
 def test_the_seeds_of_a_method_are_one_row(client, tmp_path):
-    tree = choices.shipped(ROOT)
+    tree = choices.shipped(ROOT, choices.SYSTEMS)
     tree["experiments"]["again"] = tree["experiments"]["basicvsr_muon"] | {"seed": 1}
     methods = {"bicubic": "bicubic", "basicvsr_muon": "basicvsr", "again": "basicvsr"}
     tree["suites"] = {"mine": SUITE | {"title": "", "methods": [*methods], "metrics": ["psnr"]}}

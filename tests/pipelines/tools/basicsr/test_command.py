@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import os
+import shutil
 import subprocess
 import sys
 
@@ -12,6 +13,8 @@ import yaml
 
 from pipelines import params
 from pipelines.clips.video.images import encode_png
+from pipelines.params.cells import select
+from pipelines.workspace import studies
 from tests.pipelines.tools.basicsr.miniature import options
 from tests.support.shots import shot
 
@@ -46,6 +49,15 @@ def test_comments_stay_and_a_second_import_adds_nothing(run, fork, workspace):
         assert all(line.partition("#")[2] in new for line in old.splitlines())
     assert "already has" in run(fork / "options/train_Tiny.yml").out
     assert texts(workspace) == after
+
+
+def test_params_with_only_a_comparison_get_the_sections_that_they_lack(run, fork, workspace):
+    (workspace / "params.yaml").write_text(studies.named("papers").text)
+    shutil.copy(params.ROOT / params.FILES["recipes"], workspace / "recipes")
+    assert run(fork / "options/train_Tiny.yml").code == 0
+    cells = select(params.load(workspace / "params.yaml")).cells
+    assert [degradation for method, _, degradation in cells if method == "tiny"] == ["given"]
+    assert len(cells) == 11 * 5 + 1
 
 
 def test_a_taken_name_changes_nothing_and_another_shares_the_corpora(run, fork, workspace):

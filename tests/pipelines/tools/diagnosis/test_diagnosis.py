@@ -6,7 +6,6 @@ import difflib
 import json
 import math
 import re
-import shutil
 from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
@@ -29,12 +28,15 @@ from pipelines.degradations.estimation.spectra import luma, mirrored, spectra, t
 from pipelines.degradations.steps.anisotropic import Anisotropic
 from pipelines.degradations.steps.jpeg import jpeg
 from pipelines.degradations.steps.x264 import X264
+from pipelines.params.cells import select
 from pipelines.support.errors import VSRError
 from pipelines.tools.diagnosis import codec_estimate, frames, recipe
 from pipelines.tools.diagnosis import noise as kinds
 from pipelines.tools.diagnosis.diagnose import Diagnosis, diagnose
 from pipelines.tools.diagnosis.halos import halos
 from pipelines.tools.diagnosis.look import look
+from pipelines.workspace import studies
+from tests.support import choices
 from tests.support.front_door import Vsr, error, moving, put, tree
 
 RATE = Fraction(25)
@@ -316,17 +318,10 @@ def test_the_diagnosis_as_json_and_text(found: Diagnosis) -> None:
     assert all(said[name] is None for name in said["unknown"] if name in said)
 
 
-def copied(folder: Path) -> Path:
-    (folder / "recipes").mkdir()
-    for name in ("params.yaml", *map(str, params.FILES.values())):
-        shutil.copy(params.ROOT / name, folder / name)
-    return folder / "params.yaml"
-
-
 def test_a_recipe_is_added_and_the_rest_stays(
     found: Diagnosis, clip: list[np.ndarray], tmp_path: Path
 ) -> None:
-    path = copied(tmp_path)
+    path = choices.put_systems(tmp_path)
     before = path.read_text()
     assert "mine" in recipe.add(path, "mine", [found], 4)
     gone = [
@@ -364,6 +359,20 @@ def test_a_recipe_is_added_and_the_rest_stays(
     assert whole == {file: file.read_bytes() for file in tmp_path.rglob("*") if file.is_file()}
 
 
+@pytest.mark.parametrize("train", ["mixed", "each"])
+def test_every_method_of_a_comparison_in_the_new_suite_is_tested(
+    found: Diagnosis, tmp_path: Path, train: str
+) -> None:
+    path = choices.put_systems(tmp_path)
+    path.write_text(f"{studies.named('papers').text}    train: {train}\n")
+    before = select(params.load(path)).cells
+    recipe.add(path, "mine", [found], 4)
+    loaded = params.load(path)
+    methods = loaded.suites["mine"].methods
+    assert {*select(loaded).cells} == {*before, *((name, "parallax", "mine") for name in methods)}
+    assert len(methods) == (11 if train == "mixed" else 2)
+
+
 def test_several_clips_give_ranges(found: Diagnosis, tmp_path: Path) -> None:
     other = dict(
         found.found,
@@ -371,7 +380,7 @@ def test_several_clips_give_ranges(found: Diagnosis, tmp_path: Path) -> None:
         blur={**found.found["blur"], "sigma_x": Estimate(2.0, 1.5, 2.5)},
     )
     two = [found, Diagnosis("other", found.facts, other, found.seen, found.measured, found.stream)]
-    path = copied(tmp_path)
+    path = choices.put_systems(tmp_path)
     recipe.add(path, "ours", two, 4)
     first, *_, last = params.load(path).recipes["ours"]
     assert (
@@ -427,7 +436,7 @@ def test_sharpening_is_not_reproduced(found: Diagnosis, share: float | Unknown, 
 
 
 def test_a_list_in_block_style_grows_too(found: Diagnosis, tmp_path: Path) -> None:
-    path = copied(tmp_path)
+    path = choices.put_systems(tmp_path)
     text = path.read_text()
     names = params.load(path).degradations
     line = next(line for line in text.splitlines() if line.startswith("degradations:"))

@@ -1,0 +1,43 @@
+"""Says in a few lines which experiments a comparison stands for."""
+
+from __future__ import annotations
+
+from pipelines.params import Params, Schedule
+from pipelines.params.methods import SCRATCH
+
+
+def lines(loaded: Params, key: str) -> list[str]:
+    """Describe a comparison: a line for each network that it trains, and one for its table."""
+    described = [f"The comparison {key} stands for these experiments:"]
+    rows = {name: place for name, place in loaded.compared.items() if place.comparison == key}
+    width = max(len(place.title) for place in rows.values())
+    for place in rows.values():
+        stages = ", then ".join(_stage(loaded, name) for name in place.stages)
+        start = _start(loaded, loaded.experiments[place.stages[0]].start)
+        priors = loaded.experiments[place.stages[-1]].prior_names
+        guidance = f", with the prior {' and '.join(priors)}" if priors else ""
+        described.append(f"  {place.title:{width}}  {stages}, from {start}{guidance}")
+    suite = loaded.suites[key]
+    table = f"They are tested on {', '.join(suite.corpora)} under {', '.join(suite.degradations)}"
+    if references := loaded.comparisons[key].references:
+        table += f", beside {', '.join(references)}"
+    return [*described, f"{table}."]
+
+
+def _stage(loaded: Params, name: str) -> str:
+    training = loaded.profile_of(name).training
+    return f"{name} ({_steps(training)})" if training else name
+
+
+def _start(loaded: Params, name: str) -> str:
+    """What an initial checkpoint is: published weights, a part that is trained first, or none."""
+    if name == SCRATCH:
+        return name
+    start = loaded.starts[name]
+    if start.training:
+        return f"{name} ({_steps(start.training)})"
+    return f"the weights {start.weights}" if start.weights else name
+
+
+def _steps(schedule: Schedule) -> str:
+    return f"{schedule.iterations:,} step{'s' * (schedule.iterations != 1)}"

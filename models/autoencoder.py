@@ -55,7 +55,7 @@ class Autoencoder(Network):
             al., "Deep Compression Autoencoder", ICLR 2025, Sec. 3.2).
 
     Raises:
-        ValueError: an option has an invalid value, or diffusers is not installed.
+        ValueError: an option has an invalid value.
     """
 
     mean: Tensor

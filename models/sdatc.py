@@ -115,7 +115,7 @@ class SDATC(GuidedSampler, Network):
             training, which the paper does not have.
 
     Raises:
-        ValueError: an option has an invalid value, or diffusers is not installed.
+        ValueError: an option has an invalid value.
     """
 
     prompt: Tensor

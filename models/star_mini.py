@@ -73,7 +73,7 @@ class STARMini(HintedSampler, Network):
             leaks through a narrow denoiser into the frames.
 
     Raises:
-        ValueError: an option has an invalid value, or diffusers is not installed.
+        ValueError: an option has an invalid value.
     """
 
     scale = 4

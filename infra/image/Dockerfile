@@ -9,7 +9,7 @@ RUN apt-get update \
 
 COPY pyproject.toml constraints.txt /tmp/
 # The extras of pyproject.toml that the shipped studies and corpora need.
-ARG EXTRAS="diffusion image lmdb"
+ARG EXTRAS="image lmdb"
 RUN python -c "import sys, tomllib; p = tomllib.load(open('/tmp/pyproject.toml', 'rb'))['project']; print(*p['dependencies'], *(r for e in sys.argv[1:] for r in p['optional-dependencies'][e]), sep='\n')" $EXTRAS > /tmp/requirements.txt \
     && pip install --no-cache-dir --constraint /tmp/constraints.txt --requirement /tmp/requirements.txt \
     && rm /tmp/pyproject.toml /tmp/constraints.txt /tmp/requirements.txt

@@ -19,8 +19,6 @@ import safetensors.torch
 import torch
 from torch import Tensor, nn
 
-INSTALL = "latent diffusion needs diffusers, which is not installed: `pip install diffusers`."
-
 
 @dataclass(frozen=True)
 class Layout:
@@ -220,10 +218,8 @@ def _create(part: str, config: Mapping[str, object]) -> nn.Module:
         from transformers import CLIPTextConfig, CLIPTextModel
 
         return CLIPTextModel(CLIPTextConfig.from_dict(dict(config)))
-    try:
-        import diffusers
-    except ImportError as error:
-        raise ValueError(INSTALL) from error
+    import diffusers
+
     return getattr(diffusers, name).from_config(dict(config))
 
 

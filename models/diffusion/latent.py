@@ -1,6 +1,6 @@
 """Denoiser and autoencoder of latent diffusion.
 
-They come from diffusers (Apache-2.0, the optional extra `diffusion`).
+They come from diffusers (Apache-2.0).
 
 Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022.
 Parameter names are those of diffusers.
@@ -15,8 +15,6 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
-
-from models.common.frozen import INSTALL
 
 if TYPE_CHECKING:
     from diffusers import AutoencoderKL, UNet2DConditionModel
@@ -54,12 +52,10 @@ def autoencoder(
         attention: whether the coarsest level has self-attention.
 
     Raises:
-        ValueError: diffusers is not installed, or `groups` does not divide the channels.
+        ValueError: `groups` does not divide the channels.
     """
-    try:
-        from diffusers import AutoencoderKL
-    except ImportError as error:
-        raise ValueError(INSTALL) from error
+    from diffusers import AutoencoderKL
+
     _check(channels, groups)
     return AutoencoderKL(
         down_block_types=("DownEncoderBlock2D",) * len(channels),
@@ -93,10 +89,8 @@ def denoiser(
     Raises:
         ValueError: see `autoencoder`.
     """
-    try:
-        from diffusers import UNet2DConditionModel
-    except ImportError as error:
-        raise ValueError(INSTALL) from error
+    from diffusers import UNet2DConditionModel
+
     _check(channels, groups)
     down = tuple("CrossAttnDownBlock2D" if text else "DownBlock2D" for text in attention)
     up = tuple("CrossAttnUpBlock2D" if text else "UpBlock2D" for text in reversed(attention))

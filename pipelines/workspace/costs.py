@@ -8,15 +8,6 @@ from pipelines.graph.registry import schedules
 from pipelines.graph.study import Study
 from pipelines.params import Params
 
-_EXTRAS = {
-    "sdatc": "diffusion",
-    "star": "diffusion",
-    "autoencoder": "diffusion",
-    "pipeline": "diffusion",
-    "image": "image",
-}
-"""The pip extra that a network needs, keyed by the first word of the network's name."""
-
 
 def stages(loaded: Params) -> int:
     """Count the stages that dvc.yaml expands to with these params."""
@@ -60,9 +51,6 @@ def weights(loaded: Params) -> list[str]:
 
 
 def extras(loaded: Params) -> list[str]:
-    """The sorted pip extras, such as `diffusion`, that the networks in these params need."""
+    """The pip extras that the networks in these params need."""
     methods: list[params.MethodProfile] = [*loaded.baselines.values(), *loaded.experiments.values()]
-    networks = [entry.method for entry in methods if not entry.method.endswith("_lite")]
-    networks += [start.network for start in loaded.starts.values()]
-    first_words = {name.partition("_")[0] for name in networks}
-    return sorted({_EXTRAS[word] for word in first_words if word in _EXTRAS})
+    return ["image"] if any(entry.method == "image" for entry in methods) else []

@@ -28,7 +28,6 @@ from tests.support.networks import tiny_star
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
 from tests.support.project import clone, one_cluster, smallest, stage_process, wait_for
 
-pytest.importorskip("diffusers")
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 PAIR = {"corpus": "parallax", "degradation": "bitrate_x4"}

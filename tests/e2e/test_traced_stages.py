@@ -8,7 +8,6 @@ from pipelines.graph.registry import all_kinds, kind_of
 from tests.support.project import clone
 from tests.support.tiny_workspace import add_files_of_every_kind, with_every_kind
 
-pytest.importorskip("diffusers")
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 WITHOUT_RESULTS = ("code", "check")

@@ -124,7 +124,7 @@ def autoencoding_task(
     It is not trained on the clips named in `left_out`.
 
     Raises:
-        VSRError: as `AutoencodingTask`, or diffusers is not installed.
+        VSRError: as `AutoencodingTask`.
     """
     torch.manual_seed(schedule.seed)
     return AutoencodingTask(

@@ -9,6 +9,7 @@ import threading
 from functools import partial
 from http.server import ThreadingHTTPServer
 
+import diffusers
 import pytest
 import safetensors.torch
 import torch
@@ -31,7 +32,6 @@ from tests.support.hub import Handler
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
 
-diffusers = pytest.importorskip("diffusers")
 torch.set_num_threads(1)
 
 

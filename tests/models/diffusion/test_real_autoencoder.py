@@ -2,6 +2,7 @@
 Vid4.
 """
 
+import diffusers
 import numpy as np
 import pytest
 import torch
@@ -14,7 +15,6 @@ from pipelines import networks, weights
 from pipelines.weights import pretrained
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS
 
-diffusers = pytest.importorskip("diffusers")
 torch.set_num_threads(1)
 
 NAME, SHA256 = (

@@ -5,7 +5,6 @@ published numbers.
 from __future__ import annotations
 
 import math
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +27,6 @@ from tests.support.checkpoint_files import same
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_networks import TINY
 
-pytest.importorskip("diffusers")
 torch.set_num_threads(1)
 
 
@@ -448,15 +446,7 @@ def test_noise_is_half_learnt_by_a_denoiser_that_says_nothing() -> None:
     assert loss.item() == pytest.approx(1, abs=5 * math.sqrt(2 / (12 * 4 * 96)))
 
 
-def test_without_diffusers_it_says_what_to_install(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    monkeypatch.setitem(sys.modules, "diffusers", None)
-    with pytest.raises(
-        ValueError,
-        match=r"^latent diffusion needs diffusers, which is not installed: `pip install diffusers`\.$",
-    ):
-        models.create("autoencoder")
+def test_a_checkpoint_of_no_network_is_refused(tmp_path: Path) -> None:
     torch.save({"a": torch.zeros(1)}, tmp_path / "other.pth")
     with pytest.raises(ValueError, match="looks like a checkpoint of no known network"):
         models.load(tmp_path / "other.pth")

@@ -13,7 +13,6 @@ from pipelines.degradations.steps.sharpen import unsharp
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_networks import TINY, example, run, small
 
-pytest.importorskip("diffusers")
 pytestmark = pytest.mark.usefixtures("one_thread")
 
 

@@ -22,7 +22,6 @@ from models.diffusion.star.video_unet import Block, Conditioning, TemporalConv
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_networks import TINY
 
-pytest.importorskip("diffusers")
 torch.set_num_threads(1)
 
 SMALL = {

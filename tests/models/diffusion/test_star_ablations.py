@@ -12,7 +12,6 @@ from pipelines.training import saved_network
 from pipelines.training.starts.warm_start import begin_with
 from tests.support.networks.tiny_networks import example, run, small
 
-pytest.importorskip("diffusers")
 pytestmark = pytest.mark.usefixtures("one_thread")
 
 STAR = {"channels": [4], "attention": [True], "blocks": 1, "head": 4, "groups": 2}

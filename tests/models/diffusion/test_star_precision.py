@@ -13,7 +13,6 @@ from pipelines.restoring.speed import Speed
 from tests.support.moving import picture
 from tests.support.networks.tiny_star import lively, save_parts
 
-pytest.importorskip("diffusers")
 pytest.importorskip("transformers")
 
 CLIP = [picture(t, 0, 4, 6) for t in range(2)]

@@ -9,6 +9,7 @@ import math
 from pathlib import Path
 from typing import Any
 
+import diffusers
 import pytest
 import torch
 from torch import Tensor
@@ -22,7 +23,6 @@ from models.diffusion.star.temporal_vae import TemporalAutoencoder
 from tests.support.networks.tiny_pipelines import TOKENS
 from tests.support.networks.tiny_star import OPTIONS, handles, lively, save_parts
 
-diffusers = pytest.importorskip("diffusers")
 transformers = pytest.importorskip("transformers")
 torch.set_num_threads(1)
 

@@ -37,7 +37,6 @@ from tests.support.moving import black_store, picture
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
 from tests.support.networks.tiny_star import OPTIONS, PARTS, lively, save_parts
 
-pytest.importorskip("diffusers")
 pytest.importorskip("transformers")
 pytestmark = pytest.mark.usefixtures("one_thread")
 

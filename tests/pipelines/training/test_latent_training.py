@@ -35,7 +35,6 @@ from tests.support.moving import (
 )
 from tests.support.networks.tiny_networks import TINY
 
-pytest.importorskip("diffusers")
 torch.set_num_threads(1)
 
 AUTOENCODER: dict[str, Any] = {

@@ -23,6 +23,8 @@ def channels_last_version(layer: nn.Module) -> type[nn.Module] | None:
     """Return the class of this module that computes what `layer` does, if there is one."""
     if type(layer) is nn.GroupNorm and layer.affine and layer.bias is not None:
         return GroupNorm
+    if type(layer) is nn.InstanceNorm2d and not (layer.affine or layer.track_running_stats):
+        return InstanceNorm2d
     if type(layer) is nn.LayerNorm and layer.elementwise_affine and layer.bias is not None:
         return LayerNorm
     if type(layer) is nn.Conv1d and _is_along_first_axis(layer) and layer.kernel_size == (1,):
@@ -66,14 +68,32 @@ class GroupNorm(nn.GroupNorm):
     """Group normalisation that uses native code for small samples in float32 on a CPU."""
 
     def forward(self, x: Tensor) -> Tensor:
-        fits = x.dim() > 3 and x.shape[1] == self.num_channels and x.numel() <= len(x) * MAX_VALUES
         # Tiles get the statistics of their frame from a mode that overrides `F.group_norm`.
-        if not (fits and in_float32(x, self.weight)) or has_torch_function((x,)):
+        fits = _has_small_samples(x, self.num_channels) and supported(self.weight)
+        if not fits or has_torch_function((x,)):
             return super().forward(x)
-        last = x.movedim(1, -1).contiguous()
-        pixels = last.flatten(1, -2)
-        out = GroupNormalisation.apply(pixels, self.weight, self.bias, self.num_groups, self.eps)
-        return out.view_as(last).movedim(-1, 1)
+        return _normalise(x, self.weight, self.bias, self.num_groups, self.eps)
+
+
+class InstanceNorm2d(nn.InstanceNorm2d):
+    """Instance normalisation that uses native code for small samples in float32 on a CPU."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        channels = self.num_features
+        if not _has_small_samples(x, channels):
+            return super().forward(x)
+        return _normalise(x, x.new_ones(channels), x.new_zeros(channels), channels, self.eps)
+
+
+def _has_small_samples(x: Tensor, channels: int) -> bool:
+    fits = x.dim() > 3 and x.shape[1] == channels
+    return fits and in_float32(x) and x.numel() <= len(x) * MAX_VALUES
+
+
+def _normalise(x: Tensor, weight: Tensor, bias: Tensor, groups: int, eps: float) -> Tensor:
+    last = x.movedim(1, -1).contiguous()
+    out = GroupNormalisation.apply(last.flatten(1, -2), weight, bias, groups, eps)
+    return out.view_as(last).movedim(-1, 1)
 
 
 class LayerNorm(nn.LayerNorm):

@@ -25,6 +25,7 @@ from models.common.resize import imresize
 from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips.store import Clip, Frame, Store
+from pipelines.priors.feeding import computed_on
 from pipelines.priors.worker import PriorWorker
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cuda import without_tf32
@@ -47,7 +48,7 @@ float32 in pixels each.
 class Flows(PriorWorker):
     """A worker that computes the optical flow and occlusion of clips.
 
-    It loads its weights once and keeps only one batch of frames in memory.
+    It loads its weights once and keeps at most two batches of frames in memory.
 
     Args:
         model: the flow model.
@@ -67,13 +68,13 @@ class Flows(PriorWorker):
 
     @torch.inference_mode()
     @without_tf32()
-    def _estimate(self, frames: np.ndarray) -> tuple[Tensor, Tensor]:
+    def _estimate(self, frames: Tensor) -> tuple[Tensor, Tensor]:
         """Estimate the forward and backward flow between frames (P + 1, H, W, 3) uint8.
 
         The frames are upscaled by the model's `enlarge` first, and the flow is scaled back.
         """
         enlarge = self._model.enlarge
-        x = torch.from_numpy(frames).to(self._device).permute(0, 3, 1, 2).float().contiguous()
+        x = frames.permute(0, 3, 1, 2).float().contiguous()
         forward, backward = self._estimator(imresize(x, enlarge) if enlarge > 1 else x)
         return F.avg_pool2d(forward, enlarge) / enlarge, F.avg_pool2d(backward, enlarge) / enlarge
 
@@ -84,8 +85,8 @@ class Flows(PriorWorker):
         """
         no_neighbour = np.zeros((*size, 2), np.float32), np.ones(size, bool)
         to_previous = no_neighbour
-        for run in _overlapping_runs(frames, self._pairs):
-            forward, backward = self._estimate(np.stack(run))
+        runs = (torch.from_numpy(np.stack(run)) for run in _overlapping_runs(frames, self._pairs))
+        for forward, backward in computed_on(self._device, self._estimate, runs):
             forward_columns = zip(*_arrays(forward, occluded(forward, backward)), strict=True)
             backward_columns = zip(*_arrays(backward, occluded(backward, forward)), strict=True)
             for to_next, from_next in zip(forward_columns, backward_columns, strict=True):

@@ -8,8 +8,7 @@ methods that stack them as channels need a fixed order.
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Iterator
-from typing import Protocol
+from collections.abc import Callable, Iterable, Iterator
 
 import numpy as np
 
@@ -29,13 +28,11 @@ NONE_FOUND = (
 Model = params.Sam | params.Felzenszwalb
 
 
-class Segmenter(Protocol):
-    """A function that segments a frame (H, W, 3) uint8.
+Segmenter = Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]
+"""A function that segments a frame (H, W, 3) uint8.
 
-    It returns masks (K, H, W) bool in any order, and their scores (K,) float32.
-    """
-
-    def __call__(self, frame: np.ndarray, /) -> tuple[np.ndarray, np.ndarray]: ...
+It returns masks (K, H, W) bool in any order, and their scores (K,) float32.
+"""
 
 
 class Masks(PriorWorker):
@@ -49,18 +46,24 @@ class Masks(PriorWorker):
     def __init__(self, model: Model, device: str) -> None:
         super().__init__(weights.provenance(model))
         self._model = model
-        self._segment: Segmenter = (
-            sam.segmenter(model, device) if isinstance(model, params.Sam) else _felzenszwalb(model)
+        self._segment: sam.Segmenter | Segmenter = (
+            sam.Segmenter(model, device) if isinstance(model, params.Sam) else _felzenszwalb(model)
         )
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:
-        """Yield the `masks` and `scores` of each of the frames, (H, W, 3) uint8."""
-        return map(self.frame, frames)
+        """Yield the largest `masks` and their `scores` for each of the frames, (H, W, 3) uint8."""
+        segment = self._segment
+        found = (
+            segment.stream(frames) if isinstance(segment, sam.Segmenter) else map(segment, frames)
+        )
+        for candidates in found:
+            masks, scores = largest(*candidates, self._model.max_masks)
+            yield {"masks": masks, "scores": scores}
 
     def frame(self, frame: np.ndarray) -> Frame:
         """Segment a frame (H, W, 3) uint8; return its largest `masks` and their `scores`."""
-        masks, scores = largest(*self._segment(frame), self._model.max_masks)
-        return {"masks": masks, "scores": scores}
+        height, width, _ = frame.shape
+        return next(self.stream([frame], (height, width)))
 
 
 def largest(masks: np.ndarray, scores: np.ndarray, count: int) -> tuple[np.ndarray, np.ndarray]:

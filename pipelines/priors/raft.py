@@ -9,28 +9,14 @@ from collections.abc import Callable
 
 import torch
 import torch.nn.functional as F
-from torch import Tensor
+from torch import Tensor, nn
 from torchvision.models import optical_flow
-from torchvision.models.optical_flow.raft import CorrBlock, make_coords_grid, upsample_flow
+from torchvision.models.optical_flow.raft import make_coords_grid, upsample_flow
 
 from models.native.convolution import use_native
 from pipelines import params, weights
+from pipelines.priors.raft_layers import Correlation, SplitGRU
 from pipelines.support.errors import VSRError
-
-
-class Correlation(CorrBlock):
-    """torchvision's correlation pyramid in half the memory."""
-
-    def build_pyramid(self, fmap1: Tensor, fmap2: Tensor) -> None:
-        # Free the previous frames' pyramid before the new one is built.
-        self.corr_pyramid: list[Tensor] = []
-        super().build_pyramid(fmap1, fmap2)
-
-    def _compute_corr_volume(self, fmap1: Tensor, fmap2: Tensor) -> Tensor:
-        count, channels, height, width = fmap1.shape
-        products = fmap1.flatten(2).mT @ fmap2.flatten(2)
-        products /= torch.sqrt(torch.tensor(channels))  # in place, which torchvision does not do
-        return products.view(count, height, width, 1, height, width)
 
 
 def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tensor, Tensor]]:
@@ -38,10 +24,10 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     path = weights.resolve(model.weights)
     network = getattr(optical_flow, model.weights)(weights=None)
     network.load_state_dict(torch.load(path, map_location="cpu", weights_only=True))
+    cells = network.update_block.recurrent_block.children()
+    motion = network.update_block.motion_encoder.out_channels
+    network.update_block.recurrent_block = nn.ModuleList(SplitGRU(cell, motion) for cell in cells)
     network.eval().to(device)
-    network.corr_block = Correlation(
-        num_levels=network.corr_block.num_levels, radius=network.corr_block.radius
-    )
     layout = torch.channels_last if device == "cpu" else torch.contiguous_format
     network.to(memory_format=layout)
     if device == "cpu":
@@ -69,11 +55,11 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
 def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tensor:
     """Run RAFT between neighbouring frames in both directions.
 
-    It equals torchvision's `RAFT.forward`, but encodes every frame once, and upsamples only the
-    last of the refined flows.
+    It equals torchvision's `RAFT.forward`, but encodes every frame and convolves its context once,
+    and upsamples only the last of the refined flows.
 
     Args:
-        network: in evaluation mode.
+        network: in evaluation mode, with a list of `SplitGRU` as its recurrent block.
         frames: P + 1 neighbours, (P + 1, 3, H, W) in [-1, 1]; H and W are multiples of 8.
         updates: refinements of the flow.
 
@@ -81,22 +67,33 @@ def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tens
         (2 P, 2, H, W): the flow from each frame to the next, then the flows back.
     """
     features, context = network.feature_encoder(frames), network.context_encoder(frames)
-    network.corr_block.build_pyramid(
-        torch.cat([features[:-1], features[1:]]), torch.cat([features[1:], features[:-1]])
+    correlation = Correlation(
+        _of_pairs(features),
+        torch.cat([features[1:], features[:-1]]),
+        network.corr_block.num_levels,
+        network.corr_block.radius,
     )
-    context = torch.cat([context[:-1], context[1:]])
-    width = network.update_block.hidden_state_size
-    hidden, context = context[:, :width].tanh(), context[:, width:].relu()
-    grid = make_coords_grid(len(hidden), *hidden.shape[-2:]).to(frames.device)
-    positions = grid
+    block = network.update_block
+    width = block.hidden_state_size
+    hidden = _of_pairs(context[:, :width].tanh())
+    contexts = [
+        _of_pairs(cell.of_context(context[:, width:].relu())) for cell in block.recurrent_block
+    ]
+    grid = make_coords_grid(len(hidden), *hidden.shape[-2:], frames.device)
+    flow = torch.zeros_like(hidden[:, :2])
     for _ in range(updates):
-        hidden, change = network.update_block(
-            hidden, context, network.corr_block.index_pyramid(positions), positions - grid
-        )
-        positions = positions + change
+        motion = block.motion_encoder(flow, correlation.around(grid + flow))
+        for cell, convolved in zip(block.recurrent_block, contexts, strict=True):
+            hidden = cell(hidden, convolved, motion)
+        flow = flow + block.flow_head(hidden)
     mask = None if network.mask_predictor is None else network.mask_predictor(hidden).contiguous()
-    flows: Tensor = upsample_flow((positions - grid).contiguous(), mask)
+    flows: Tensor = upsample_flow(flow.contiguous(), mask)
     return flows
+
+
+def _of_pairs(features: Tensor) -> Tensor:
+    """Repeat the features of P + 1 frames for the 2 P flows that begin in them."""
+    return torch.cat([features[:-1], features[1:]])
 
 
 def _padding(height: int, width: int) -> tuple[int, int, int, int]:

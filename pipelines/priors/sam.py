@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable
+import logging
+import math
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager
+from itertools import islice
 from typing import Any
 
 import numpy as np
@@ -12,15 +16,23 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from pipelines import params, weights
+from pipelines.priors.feeding import computed_on
 from pipelines.priors.sam_decoder import Decoder
 from pipelines.priors.sam_encoder import Encoder
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import gpu_module
+
+log = logging.getLogger(__name__)
+
+PIXELS_ON_GPU = 2 * 1024**2
+"""A GPU encodes frames together until they have so many pixels at the network's size."""
+
+MAX_FRAMES = 8
+"""The most frames that are encoded together."""
 
 
-def segmenter(
-    model: params.Sam, device: str
-) -> Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]:
-    """Load SAM as a `masks.Segmenter` that works like the authors' generator without crops.
+class Segmenter:
+    """Finds masks with SAM, like the authors' generator without crops.
 
     The network is prompted with a grid of points and predicts one or three masks for each. A mask
     is kept if its predicted IoU is above `pred_iou_threshold` and its stability, |logits > 1| /
@@ -34,55 +46,88 @@ def segmenter(
     Sources: Kirillov et al., "Segment Anything", ICCV 2023, Sec. 5 and App. B; Ravi et al., "SAM 2:
     Segment Anything in Images and Videos", 2024.
     """
-    from torchvision.ops import masks_to_boxes, nms
 
-    network, processor = _load(model)
-    network.to(device)
-    encode = _encoder(network, model)
-    side = network.config.prompt_encoder_config.image_size
-    cells = (torch.arange(model.points_per_side) + 0.5) / model.points_per_side
-    grid = torch.stack(torch.meshgrid(cells, cells, indexing="xy"), -1).reshape(-1, 1, 2)
+    def __init__(self, model: params.Sam, device: str) -> None:
+        self._model, self._device = model, device
+        self._network, self._processor = _load(model)
+        self._network.to(device)
+        self._encoder = _encoder(self._network, model)
+        self._side = self._network.config.prompt_encoder_config.image_size
+        on_gpu = gpu_module(torch.device(device)) is not None
+        self._together = min(MAX_FRAMES, math.ceil(PIXELS_ON_GPU / self._side**2)) if on_gpu else 1
+        cells = (torch.arange(model.points_per_side) + 0.5) / model.points_per_side
+        self._grid = torch.stack(torch.meshgrid(cells, cells, indexing="xy"), -1).reshape(-1, 1, 2)
 
-    def candidates(
-        decoder: Decoder, points: Tensor, sizes: dict[str, Tensor]
+    def stream(self, frames: Iterable[np.ndarray]) -> Iterator[tuple[np.ndarray, np.ndarray]]:
+        """Yield what a `masks.Segmenter` returns for each of the frames, which have one size."""
+        source, sizes = iter(frames), dict[str, Tensor]()
+
+        def batches() -> Iterator[Tensor]:
+            while batch := list(islice(source, self._together)):
+                inputs = self._processor(
+                    images=[torch.tensor(frame).permute(2, 0, 1) for frame in batch],
+                    input_data_format="channels_first",
+                    return_tensors="pt",
+                )
+                pixels = inputs.pop("pixel_values")
+                sizes.update({name: values[:1] for name, values in inputs.items()})
+                yield pixels
+
+        for embedded in computed_on(self._device, self._encode, batches()):
+            for embeddings in embedded:
+                yield self._segment(embeddings, sizes)
+
+    @torch.inference_mode()
+    def _encode(self, pixels: Tensor) -> list[list[Tensor]]:
+        """Return the embeddings of each of the frames (N, 3, side, side)."""
+        try:
+            with _as_on_cpu():
+                levels = self._encoder(pixels)
+            return [[level[index, None] for level in levels] for index in range(len(pixels))]
+        except torch.OutOfMemoryError:
+            if len(pixels) == 1:
+                raise
+        log.warning(
+            f"{self._device} lacks the memory for {len(pixels)} frames: SAM takes them singly"
+        )
+        self._together = 1
+        return [self._encode(frame)[0] for frame in pixels.split(1)]
+
+    @torch.inference_mode()
+    def _segment(
+        self, embeddings: list[Tensor], sizes: dict[str, Tensor]
+    ) -> tuple[np.ndarray, np.ndarray]:
+        """Return the masks and scores of one frame, whose `sizes` are the processor's."""
+        from torchvision.ops import masks_to_boxes, nms
+
+        # SAM pads the frame to a square, SAM 2 stretches it.
+        height, width = sizes.get("reshaped_input_sizes", torch.full((1, 2), self._side))[0]
+        points = (self._grid * torch.stack([width, height])).split(self._model.batch)
+        with _as_on_cpu():
+            decoder = Decoder(self._network, embeddings)
+            found = [self._candidates(decoder, batch, sizes) for batch in points]
+        masks, scores = map(torch.cat, zip(*found, strict=True))
+        kept = nms(masks_to_boxes(masks), scores, self._model.nms_threshold)
+        return masks[kept].numpy(), scores[kept].numpy()
+
+    def _candidates(
+        self, decoder: Decoder, points: Tensor, sizes: dict[str, Tensor]
     ) -> tuple[Tensor, Tensor]:
         """Return the masks (K, H, W) for points (P, 1, 2) that pass both thresholds, with IoU."""
+        model = self._model
         predict = decoder.three_each if model.masks_per_point > 1 else decoder.one_each
-        logits, scores = predict(points[None].to(device), model.pred_iou_threshold)
+        logits, scores = predict(points[None].to(self._device), model.pred_iou_threshold)
         if not len(scores):
-            return torch.zeros(
-                0, *sizes["original_sizes"][0].tolist(), dtype=torch.bool
-            ), torch.zeros(0)
-        logits = processor.post_process_masks([logits[None]], **sizes, binarize=False)[0][0]
+            height, width = sizes["original_sizes"][0].tolist()
+            return torch.zeros(0, height, width, dtype=torch.bool), torch.zeros(0)
+        logits = self._processor.post_process_masks([logits[None]], **sizes, binarize=False)[0][0]
         stable = (logits > 1).sum((1, 2)) / (logits > -1).sum((1, 2)) >= model.stability_threshold
         return (logits[stable] > 0).cpu(), scores[stable.cpu()]
 
-    @torch.inference_mode()
-    def segment(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-        inputs = processor(
-            images=torch.tensor(frame).permute(2, 0, 1),
-            input_data_format="channels_first",
-            return_tensors="pt",
-        )
-        pixels = inputs.pop("pixel_values")
-        # SAM pads the frame to a square, SAM 2 stretches it.
-        height, width = (
-            inputs["reshaped_input_sizes"][0].tolist()
-            if "reshaped_input_sizes" in inputs
-            else (side, side)
-        )
-        # With TensorFloat-32 the edges of masks would differ from those computed on a CPU.
-        with torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
-            decoder = Decoder(network, encode(pixels.to(device)))
-            points = (grid * torch.tensor([width, height])).split(model.batch)
-            masks, scores = map(
-                torch.cat,
-                zip(*(candidates(decoder, batch, inputs) for batch in points), strict=True),
-            )
-        kept = nms(masks_to_boxes(masks), scores, model.nms_threshold)
-        return masks[kept].numpy(), scores[kept].numpy()
 
-    return segment
+def _as_on_cpu() -> AbstractContextManager[object]:
+    """Switch TensorFloat-32 off, with which the edges of masks would differ from a CPU's."""
+    return torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False)
 
 
 def _encoder(network: Any, model: params.Sam) -> Callable[[Tensor], list[Tensor]]:
@@ -100,12 +145,12 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
     """
     from safetensors import SafetensorError
     from transformers import Sam2ImageProcessor, Sam2Model, SamImageProcessor, SamModel
-    from transformers.utils import logging
+    from transformers.utils import logging as library_log
 
-    logging.disable_progress_bar()
+    library_log.disable_progress_bar()
     # SAM 2 is published as a video model, and single frames do not use its memory weights: silence
     # the warning about them.
-    logging.set_verbosity_error()
+    library_log.set_verbosity_error()
     folder = weights.resolve(model.weights)
     kind: Any = SamModel if model.backend == "sam" else Sam2Model
     options: dict[str, object] = {

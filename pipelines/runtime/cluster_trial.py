@@ -29,8 +29,8 @@ from pipelines.runtime.ray import dvc_remote, gpus, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import to_device
 from pipelines.training.batches.batch import Batch
-from pipelines.training.batches.prefetch import to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
 from pipelines.training.monitoring import Images, Metrics

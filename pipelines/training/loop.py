@@ -29,10 +29,10 @@ from pipelines.params import Precision, Schedule, Training
 from pipelines.restoring.compilation import compiler_errors
 from pipelines.restoring.speed import tensor_float
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import gpu_module
 from pipelines.training import failures, not_finite, ranks
 from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.microbatches import Feeder, TooLarge, divide, is_out_of_memory
-from pipelines.training.batches.prefetch import gpu_module
 from pipelines.training.learners import Learner, NotFinite
 from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.optimisation.selection import Selection

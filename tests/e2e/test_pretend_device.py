@@ -200,6 +200,23 @@ def test_flow(call: Call, tmp_path: Path) -> None:
     assert expected.any() and syncs <= 4  # flow and occlusion of both directions
 
 
+@pytest.mark.parametrize(
+    ("backend", "order"), [("raft", "rrr3rrw3w"), ("sam2", "rr2rrw2rw1w")], ids=["raft", "sam2"]
+)
+def test_a_prior_gets_batches_that_are_read_while_it_computes(
+    call: Call, backend: str, order: str, tmp_path: Path
+) -> None:
+    """After starting a batch, the host reads the next before it waits for anything."""
+    events, hidden, difference = call("feed_prior", backend, tmp_path)
+    assert "".join(events) == order and hidden and difference < 1e-3
+
+
+def test_raft_takes_more_pixels_than_cudnn_samples(call: Call) -> None:
+    assert call("correlate_many_pixels", True) == (256, 9, 16, 16)
+    with pytest.raises(RuntimeError, match="CUDNN_STATUS_NOT_SUPPORTED"):
+        call("correlate_many_pixels", False)
+
+
 def test_perceptual_losses_and_metrics(call: Call, tmp_path: Path) -> None:
     for kind in ("loss", "lpips", "dists"):
         expected, found, syncs = call("compare_features", kind, tmp_path)

@@ -15,9 +15,9 @@ from models import Network
 from pipelines.params import Training
 from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import to_device
 from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.inner_tasks import degraded_again
-from pipelines.training.batches.prefetch import to_device
 from pipelines.training.batches.samplers import (
     SHARPENED,
     Source,

@@ -15,8 +15,8 @@ import torch
 from models.common.threads import use_one_core
 from pipelines.own_code import OwnCodeError
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import Uploads
 from pipelines.training.batches.batch import CPU, Batch
-from pipelines.training.batches.prefetch import Uploads
 from pipelines.training.batches.processes import is_debugging
 
 _MIN_AHEAD = 4

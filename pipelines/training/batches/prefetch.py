@@ -1,31 +1,12 @@
-"""Copies batches to a GPU while it computes: as 8 bits, from pinned memory, on their own stream."""
+"""Sends the batches of a training to its device as 8 bits, and converts them there."""
 
 from __future__ import annotations
-
-from collections.abc import Callable
-from typing import Any
 
 import torch
 from torch import Tensor
 
+from pipelines.support.machine.uploads import to_device
 from pipelines.training.batches.batch import Batch
-
-
-def gpu_module(device: torch.device) -> Any:
-    """Return `torch.cuda`, or its equivalent for another device with its own streams and memory.
-
-    Returns None for the CPU, Apple's GPU and the meta device.
-    """
-    return None if device.type in ("cpu", "mps", "meta") else torch.get_device_module(device)
-
-
-def to_device(batch: Batch, device: torch.device) -> Batch:
-    """Copy a batch from the CPU to a device, without waiting for the copy."""
-    if gpu_module(device) is None:
-        return {name: tensor.to(device) for name, tensor in batch.items()}
-    return {
-        name: tensor.pin_memory().to(device, non_blocking=True) for name, tensor in batch.items()
-    }
 
 
 def send(batch: Batch, device: torch.device) -> Batch:
@@ -39,46 +20,3 @@ def send(batch: Batch, device: torch.device) -> Batch:
 def as_float(tensor: Tensor) -> Tensor:
     """Convert a tensor to float32. One of uint8 is scaled to [0, 1]."""
     return tensor.float() / 255 if tensor.dtype == torch.uint8 else tensor.float()
-
-
-class Uploads:
-    """A separate GPU stream on which background threads copy batches to the device.
-
-    On the training's own stream, a copy would wait for all earlier kernels and hold up all later
-    ones. On a device without streams, batches pass through unchanged.
-    """
-
-    def __init__(self, device: torch.device) -> None:
-        self._device = device
-        self._gpu = gpu_module(device)
-        if self._gpu is not None:
-            self._stream = self._gpu.Stream(device)
-            # Wait first, because a task may use tensors that it has already put on the device.
-            self._stream.wait_stream(self._gpu.current_stream(device))
-
-    def begin(self, make: Callable[[], Batch]) -> tuple[Batch, Any]:
-        """Build a batch on the upload stream, from any thread.
-
-        Returns the arguments of `finish`: the batch, and the event that marks its arrival.
-        """
-        if self._gpu is None:
-            return make(), None
-        if self._device.type == "cuda":  # a new thread begins on device 0, and would use its memory
-            torch.cuda.set_device(self._stream.device)
-        with self._gpu.stream(self._stream):
-            return make(), self._stream.record_event()
-
-    def finish(self, batch: Batch, arrival: Any) -> Batch:
-        """Return an uploaded batch, safe to use on the calling thread's stream.
-
-        That stream waits for the `arrival` event; the host does not.
-        """
-        if self._gpu is not None:
-            current = self._gpu.current_stream(self._device)
-            current.wait_event(arrival)
-            for tensor in batch.values():
-                if not tensor.is_cpu:
-                    # Otherwise the next batch could reuse this memory while the step's kernels
-                    # still read it.
-                    tensor.record_stream(current)
-        return batch

@@ -32,13 +32,14 @@ from pipelines.params.own_code import entries_in
 from pipelines.priors.kinds import KINDS, mirror_in_time
 from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import to_device
 from pipelines.training import validation
 from pipelines.training.batches.augmentation import Augmentations
 from pipelines.training.batches.batch import CPU, Batch, as_tensor, stack
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.crops import HRCrops, Origin, PairCrops, to_tensor
 from pipelines.training.batches.pair_checks import check_prior, common_scale
-from pipelines.training.batches.prefetch import send, to_device
+from pipelines.training.batches.prefetch import send
 from pipelines.training.batches.processes import SampleProcesses
 from pipelines.training.batches.registration import CENTRED
 from pipelines.training.batches.windows import Window, generator

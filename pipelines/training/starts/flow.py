@@ -21,6 +21,7 @@ from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import Clip, Store
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import to_device
 from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.flow_crops import (
     FLOW_SCALE,
@@ -29,7 +30,6 @@ from pipelines.training.batches.flow_crops import (
     flow_pair,
     reduce,
 )
-from pipelines.training.batches.prefetch import to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
 from pipelines.training.monitoring import Images, Metrics

@@ -55,6 +55,7 @@ def test_attention_with_a_bias_is_pytorchs_in_any_number_of_parts(monkeypatch):
         (nn.GroupNorm(8, 16), (2, 16, 9, 15)),
         (nn.GroupNorm(3, 21), (3, 21, 2, 3, 5)),
         (nn.GroupNorm(1, 3), (1, 3, 1, 2)),
+        (nn.InstanceNorm2d(24), (2, 24, 9, 15)),
         (nn.LayerNorm(3), (2, 70, 3)),
         (nn.LayerNorm(12), (5, 12)),
         (ChannelNorm(24), (2, 24, 3, 5)),

@@ -27,7 +27,8 @@ from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.evaluation.metrics import luma
 from pipelines.priors import flows
-from pipelines.priors.raft import Correlation, _padding
+from pipelines.priors.raft import _padding
+from pipelines.priors.raft_layers import Correlation
 from pipelines.support.errors import VSRError
 
 DIS = params.Dis(backend="dis", preset="medium", enlarge=1)
@@ -320,16 +321,15 @@ def test_raft_is_torchvisions_pair_by_pair(
         assert np.abs(found[index + 1]["flow_backward"] - expected).max() < 1e-2
 
 
-def test_the_correlation_pyramid_is_torchvisions() -> None:
-    ours, theirs = Correlation(num_levels=4, radius=3), CorrBlock(num_levels=4, radius=3)
-    maps = torch.randn(2, 2, 128, 16, 18, generator=torch.Generator().manual_seed(0))
-    for first, second in (maps, maps.flip(0)):
-        ours.build_pyramid(first, second)
-        theirs.build_pyramid(first, second)
-        assert all(
-            torch.equal(*levels)
-            for levels in zip(ours.corr_pyramid, theirs.corr_pyramid, strict=True)
-        )
+def test_the_correlations_are_torchvisions() -> None:
+    """Also between pixels, outside the frame, and on levels of odd sizes."""
+    generator = torch.Generator().manual_seed(0)
+    first, second = torch.randn(2, 2, 128, 17, 22, generator=generator)
+    positions = torch.rand(2, 2, 17, 22, generator=generator) * 40 - 10
+    theirs = CorrBlock(num_levels=4, radius=3)
+    theirs.build_pyramid(first, second)
+    found = Correlation(first, second, levels=4, radius=3).around(positions)
+    torch.testing.assert_close(found, theirs.index_pyramid(positions), atol=1e-4, rtol=0)
 
 
 @pytest.mark.parametrize(
@@ -370,7 +370,7 @@ def test_too_little_memory_is_told(
     def full(*_: object, **__: object) -> None:
         raise torch.OutOfMemoryError("CUDA out of memory")
 
-    monkeypatch.setattr(optical_flow.raft.UpdateBlock, "forward", full)
+    monkeypatch.setattr(optical_flow.raft.MotionEncoder, "forward", full)
     with pytest.raises(
         VSRError,
         match="runs out of memory for RAFT on 2 pairs of 272x192, with enlarge 2: lower `batch` or `enlarge`",

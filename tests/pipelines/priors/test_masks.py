@@ -300,7 +300,7 @@ def test_a_point_may_make_one_mask(model: params.Sam) -> None:
 
 def test_sam_agrees_with_the_pipeline_of_transformers(tmp_path: Path, model: params.Sam) -> None:
     """Only for square frames: for others the pipeline places the points of SAM 2 differently, see
-    `sam.segmenter`.
+    `sam.Segmenter`.
     """
     from PIL import Image
     from transformers import Sam2ImageProcessor, Sam2Model, SamImageProcessor, SamModel

@@ -22,13 +22,15 @@ import models
 from models import Network, spynet
 from pipelines import params, weights
 from pipelines.evaluation.metrics import perceptual
-from pipelines.priors import flows, kinds, masks
+from pipelines.priors import computed, flows, kinds, masks, sam
+from pipelines.priors.feeding import computed_on
+from pipelines.priors.raft_layers import Correlation
 from pipelines.restoring.restore import restore
 from pipelines.restoring.runners import with_offloading
+from pipelines.support.machine.uploads import to_device
 from pipelines.training import loop
 from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.microbatches import Feeder
-from pipelines.training.batches.prefetch import to_device
 from pipelines.training.objectives import losses
 from pipelines.training.optimisation.optimisers import Group
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
@@ -374,8 +376,7 @@ def _on_both(work: Callable[[str], Any]) -> tuple[Any, Any, int]:
     return expected, work(str(DEVICE)), len(syncs)
 
 
-def segment(backend: Any, folder: Path) -> tuple[Any, Any, int]:
-    """`_on_both` for the masks of a frame, by a tiny SAM or SAM 2."""
+def _tiny_sam(backend: Any, folder: Path) -> params.Sam:
     NETWORKS[backend]().save_pretrained(folder)  # type: ignore[operator]
     likely, stable = THRESHOLDS[backend]
     limits = {
@@ -384,7 +385,7 @@ def segment(backend: Any, folder: Path) -> tuple[Any, Any, int]:
         "nms_threshold": 0.7,
         "max_masks": 8,
     }
-    model = params.Sam(
+    return params.Sam(
         backend=backend,
         weights=str(folder),
         points_per_side=8,
@@ -392,18 +393,83 @@ def segment(backend: Any, folder: Path) -> tuple[Any, Any, int]:
         batch=64,
         **limits,
     )
+
+
+def segment(backend: Any, folder: Path) -> tuple[Any, Any, int]:
+    """`_on_both` for the masks of a frame, by a tiny SAM or SAM 2."""
+    model = _tiny_sam(backend, folder)
     return _on_both(lambda device: masks.Masks(model, device).frame(picture(0, 0))["masks"])
 
 
-def estimate_flow(folder: Path) -> tuple[Any, Any, int]:
-    """`_on_both` for the flow between two frames, by RAFT with random weights."""
+def _random_raft(folder: Path, batch: int) -> params.Raft:
     path = folder / "raft_small.pth"
     torch.save(torchvision.models.optical_flow.raft_small().state_dict(), path)
     os.environ["VSR_WEIGHTS"] = str(folder)
     weights.REGISTRY["raft_small"] = weights.Weights(
         "https://nowhere.example/", {path.name: weights.digest(path)}, "none"
     )
-    model = params.Raft(backend="raft", weights="raft_small", updates=2, enlarge=1, batch=1)
+    return params.Raft(backend="raft", weights="raft_small", updates=2, enlarge=1, batch=batch)
+
+
+def feed_prior(backend: str, folder: Path) -> tuple[list[str], bool, float]:
+    """Compute a prior of five frames in batches of two, on the CPU and on the device.
+
+    Returns:
+        What the host did in turn: `r` for reading a frame, the size of a batch that it started on
+        the device, and `w` for waiting. Then whether all batches were uploaded unnoticed, and the
+        largest mean difference of a frame's prior from the CPU's.
+    """
+    events: list[str] = []
+    clip = [picture(t, 0) for t in range(5)]
+
+    def frames() -> Any:
+        for frame in clip:
+            note("r")
+            yield frame
+
+    def note(event: str) -> None:
+        events.extend(["w", event] if syncs else [event])
+        syncs.clear()
+
+    def watched(device: str, compute: Callable[[Any], Any], batches: Any) -> Any:
+        def start(batch: Any) -> Any:
+            note(str(len(batch)))
+            return compute(batch)
+
+        return computed_on(device, start, batches)
+
+    is_flow = backend == "raft"
+    model = _random_raft(folder, 2) if is_flow else _tiny_sam(backend, folder)
+    results = []
+    for device in "cpu", str(DEVICE):
+        with (
+            patch.object(sam, "MAX_FRAMES", 2),
+            patch.object(flows if is_flow else sam, "computed_on", watched),
+        ):
+            worker = computed.worker(model, device)
+            for record in events, syncs, uploads:
+                record.clear()
+            found = worker.stream(frames(), clip[0].shape[:2])
+            results.append([frame["flow_forward" if is_flow else "masks"] for frame in found])
+    events.extend("w" if syncs else "")
+    gaps = [np.abs(one.astype(float) - other).mean() for one, other in zip(*results, strict=True)]
+    batches = sum(event.isdigit() for event in events)
+    return events, sum(upload.hidden for upload in uploads) == batches, max(gaps)
+
+
+def correlate_many_pixels(ours: bool) -> tuple[int, ...]:
+    """Look up RAFT's correlations around 65,536 pixels, by our layer or by torchvision's."""
+    features = torch.rand(256, 2, 16, 16, device=DEVICE)
+    if ours:
+        return tuple(Correlation(features, features, 1, 1).around(features).shape)
+    block = torchvision.models.optical_flow.raft.CorrBlock(num_levels=1, radius=1)
+    block.build_pyramid(features, features)
+    return tuple(block.index_pyramid(features).shape)
+
+
+def estimate_flow(folder: Path) -> tuple[Any, Any, int]:
+    """`_on_both` for the flow between two frames, by RAFT with random weights."""
+    model = _random_raft(folder, 1)
     clip = [picture(t, 0) for t in range(2)]
     return _on_both(
         lambda device: next(flows.Flows(model, device).stream(clip, clip[0].shape[:2]))[

@@ -50,6 +50,8 @@ _COMPOSITE = torch._C.DispatchKey.CompositeImplicitAutograd
 _COPY, _FILL = aten.copy_.default, aten._copy_from.default
 """The second is how `torch.tensor` fills what it has made on a device."""
 _CPU = torch.device("cpu")
+CUDNN_SAMPLES = 2**16
+"""cuDNN's `grid_sample` refuses a batch of so many (pytorch/pytorch#88380)."""
 
 syncs: list[str] = []
 """The operators that have made the host wait."""
@@ -264,6 +266,10 @@ def _check(
     """
     if kwargs.get("generator") is not None:
         raise RuntimeError(f"{operator} got a generator of the CPU for the device")
+    if operator is aten.grid_sampler_2d.default and len(args[0]) >= CUDNN_SAMPLES:
+        is_cudnns = args[2:] == (0, 0, True)  # bilinear, zeros outside, aligned corners
+        if is_cudnns:
+            raise RuntimeError("cuDNN error: CUDNN_STATUS_NOT_SUPPORTED")
     for tensor in theirs:
         if tensor.made and tensor.made[0] is not _thread.stream:
             if _thread.stream.seen.get(tensor.made[0], -1) < tensor.made[1]:

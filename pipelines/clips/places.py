@@ -408,6 +408,12 @@ def _faults(bucket: Bucket, name: str = "") -> Iterator[None]:
             f"{where} cannot be read without credentials: "
             "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE."
         ) from error
+    except (fault.SSOError, fault.TokenRetrievalError, fault.LoginError) as error:
+        command = "aws login" if isinstance(error, fault.LoginError) else "aws sso login"
+        raise VSRError(
+            f"{where} cannot be read, because your login to AWS is missing or has expired: run "
+            f"`{command}`, then run the command again."
+        ) from error
     except (fault.ConnectionError, fault.HTTPClientError, fault.IncompleteReadError) as error:
         raise VSRError(
             f"{where} cannot be read, {_endpoint()} does not answer ({type(error).__name__}): "
@@ -431,10 +437,14 @@ def _answer(bucket: Bucket, name: str, code: str) -> str:
             f"these credentials have no permission for the bucket {bucket.name!r} ({code}): "
             "grant s3:ListBucket and s3:GetObject."
         )
+    if code in {"ExpiredToken", "TokenRefreshRequired"}:
+        return (
+            f"the temporary credentials have expired ({code}): run `aws sso login`, or renew "
+            "AWS_SESSION_TOKEN and its keys."
+        )
     if code in {
         "InvalidAccessKeyId",
         "SignatureDoesNotMatch",
-        "ExpiredToken",
         "InvalidToken",
         "InvalidClientTokenId",
     }:

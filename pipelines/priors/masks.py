@@ -16,6 +16,7 @@ from pipelines import params, weights
 from pipelines.clips.store import Frame, Store
 from pipelines.priors import sam
 from pipelines.priors.worker import PriorWorker
+from pipelines.support.machine.memory import if_out_of_memory
 
 log = logging.getLogger(__name__)
 
@@ -56,9 +57,15 @@ class Masks(PriorWorker):
         found = (
             segment.stream(frames) if isinstance(segment, sam.Segmenter) else map(segment, frames)
         )
-        for candidates in found:
-            masks, scores = largest(*candidates, self._model.max_masks)
-            yield {"masks": masks, "scores": scores}
+        remedy = "use a machine with more memory"
+        if isinstance(segment, sam.Segmenter):
+            remedy = "lower `batch` of this prior in params.yaml, or choose a smaller SAM"
+        with if_out_of_memory(
+            f"the masks of frames of {size[1]}x{size[0]} do not fit into memory: {remedy}."
+        ):
+            for candidates in found:
+                masks, scores = largest(*candidates, self._model.max_masks)
+                yield {"masks": masks, "scores": scores}
 
     def frame(self, frame: np.ndarray) -> Frame:
         """Segment a frame (H, W, 3) uint8; return its largest `masks` and their `scores`."""

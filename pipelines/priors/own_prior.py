@@ -23,6 +23,7 @@ from pipelines.own_code.pool import PiecePool
 from pipelines.priors import assignment, kinds
 from pipelines.priors.worker import PriorWorker
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.memory import if_out_of_memory
 
 _TRIAL_SHAPE = (3, 48, 64, 3)
 """The (T, H, W, 3) of the random clip on which `check` tries a prior."""
@@ -75,7 +76,11 @@ class Own(PriorWorker):
             rgb = pad_frames(rgb, -height % stride, -width % stride)
         if self._model.takes == "clip":
             rgb = rgb[None]
-        result = piece(rgb)
+        with if_out_of_memory(
+            f"the prior runs out of memory on {len(frames)} frames of {width}x{height}: lower its "
+            "`batch` in params.yaml, or use a device with more memory."
+        ):
+            result = piece(rgb)
         size = (rgb.shape[-2] // stride, rgb.shape[-1] // stride)
         if isinstance(result, Tensor) and result.ndim == rgb.ndim and result.shape[-2:] != size:
             raise piece.wrong_result(

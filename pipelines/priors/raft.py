@@ -16,7 +16,7 @@ from torchvision.models.optical_flow.raft import make_coords_grid, upsample_flow
 from models.native.convolution import use_native
 from pipelines import params, weights
 from pipelines.priors.raft_layers import Correlation, SplitGRU
-from pipelines.support.errors import VSRError
+from pipelines.support.machine.memory import if_out_of_memory
 
 
 def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tensor, Tensor]]:
@@ -36,15 +36,13 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     def estimate(frames: Tensor) -> tuple[Tensor, Tensor]:
         left, right, top, bottom = _padding(*frames.shape[-2:])
         x = F.pad(frames / 127.5 - 1, (left, right, top, bottom), mode="replicate")
-        try:
+        height, width = frames.shape[-2:]
+        with if_out_of_memory(
+            f"{device} runs out of memory for RAFT on {len(frames) - 1} pairs of "
+            f"{width}x{height}, with enlarge {model.enlarge}: lower `batch` or `enlarge` of "
+            "this prior in params.yaml."
+        ):
             flows = _both_ways(network, x.contiguous(memory_format=layout), model.updates)
-        except torch.OutOfMemoryError as error:
-            height, width = frames.shape[-2:]
-            raise VSRError(
-                f"{device} runs out of memory for RAFT on {len(frames) - 1} pairs of "
-                f"{width}x{height}, with enlarge {model.enlarge}: lower `batch` or `enlarge` of "
-                "this prior in params.yaml."
-            ) from error
         flows = flows[..., top : flows.shape[-2] - bottom, left : flows.shape[-1] - right]
         forward, backward = flows.chunk(2)
         return forward, backward

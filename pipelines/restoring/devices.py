@@ -10,6 +10,7 @@ import torch
 from pipelines.support import settings
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.machine import cuda
+from pipelines.support.machine.memory import is_out_of_memory
 
 DEVICES = ("cpu", "cuda", "mps")
 
@@ -47,7 +48,6 @@ def apple_errors() -> Iterator[None]:
     PyTorch has no exception types for them, so they are recognised by their messages.
 
     Raises:
-        torch.OutOfMemoryError: the GPU ran out of memory.
         VSRError: the GPU lacks an operator or dtype that the network uses, which can happen with a
             network from spandrel or from the user.
     """
@@ -55,9 +55,7 @@ def apple_errors() -> Iterator[None]:
         yield
     except (RuntimeError, TypeError) as error:
         message = " ".join(str(error).split())
-        if "MPS backend out of memory" in message:
-            raise torch.OutOfMemoryError(message) from error
-        if "MPS" not in message:
+        if "MPS" not in message or is_out_of_memory(error):
             raise
         reason = message.partition(". ")[0].rstrip(".")
         raise VSRError(

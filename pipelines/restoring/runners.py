@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import re
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -30,14 +29,9 @@ from pipelines.restoring.passes import Input, Item, can_mirror
 from pipelines.restoring.speed import Speed, accelerate, running
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.memory import is_out_of_memory
 
 log = logging.getLogger(__name__)
-
-OUT_OF_MEMORY = re.compile(
-    r"can't allocate memory|bad[_ ]alloc|"
-    r"could not (create a memory|(create|execute) a primitive(?! descriptor))"
-)
-"""Error messages of torch and its libraries when a CPU runs out of memory."""
 
 
 class TooLarge(VSRError):
@@ -148,9 +142,7 @@ class Runner:
             raise
         except Exception as error:
             frames = f"{clip.shape[1]} frames of {clip.shape[-1]}x{clip.shape[-2]}"
-            if isinstance(error, MemoryError | torch.OutOfMemoryError) or OUT_OF_MEMORY.search(
-                str(error)
-            ):
+            if is_out_of_memory(error):
                 raise TooLarge(
                     f"{frames} at once do not fit into memory: use a smaller window or tile."
                 ) from error

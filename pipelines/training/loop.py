@@ -29,10 +29,11 @@ from pipelines.params import Precision, Schedule, Training
 from pipelines.restoring.compilation import compiler_errors
 from pipelines.restoring.speed import tensor_float
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.memory import is_out_of_gpu_memory
 from pipelines.support.machine.uploads import gpu_module
 from pipelines.training import failures, not_finite, ranks
 from pipelines.training.batches.batch import Batch
-from pipelines.training.batches.microbatches import Feeder, TooLarge, divide, is_out_of_memory
+from pipelines.training.batches.microbatches import Feeder, TooLarge, divide
 from pipelines.training.learners import Learner, NotFinite
 from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.optimisation.selection import Selection
@@ -280,7 +281,7 @@ class _Updates:
             )
             raise VSRError(search.explain(error, step)) from None
         except (RuntimeError, OwnCodeError) as error:
-            if is_out_of_memory(error):
+            if is_out_of_gpu_memory(error):
                 raise TooLarge(self._largest) from error
             raise
         return metrics

@@ -13,6 +13,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+import torch
 
 import models
 from models.common.registry import network_class
@@ -250,3 +251,33 @@ def test_features_that_do_not_fit_the_device_are_held_by_the_host(call: Call, na
 def test_a_clip_that_does_not_fit_even_so_is_refused(call: Call) -> None:
     with pytest.raises(VSRError, match="even with their features in host memory, 14 frames"):
         call("restore_in_little_memory", "basicvsr", 0)
+
+
+LACKS_OF_MEMORY = [
+    torch.OutOfMemoryError("CUDA out of memory. Tried to allocate 20.00 GiB"),
+    torch.AcceleratorError("CUDA error: out of memory"),
+    RuntimeError("CUDA driver error: out of memory"),
+    RuntimeError("CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`"),
+    RuntimeError("CUDA error: CUBLAS_STATUS_NOT_INITIALIZED when calling `cublasCreate(handle)`"),
+    RuntimeError("cuDNN error: CUDNN_STATUS_ALLOC_FAILED"),
+    RuntimeError("cuDNN error: CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED"),
+    RuntimeError("GET was unable to find an engine to execute this computation"),
+    RuntimeError("Unable to find a valid cuDNN algorithm to run convolution"),
+]
+
+
+@pytest.mark.parametrize(
+    ("work", "advice"),
+    [
+        ("training", "choose a smaller micro-batch"),
+        ("restoring", "use a smaller window or tile"),
+        ("masks", "lower `batch` of this prior"),
+        ("flow", "lower `batch` or `enlarge`"),
+    ],
+)
+def test_every_lack_of_memory_is_explained(call: Call, work: str, advice: str, tmp_path) -> None:
+    for error in LACKS_OF_MEMORY:
+        with pytest.raises(VSRError, match=advice):
+            call("run_without_memory", work, error, tmp_path)
+    with pytest.raises(RuntimeError, match="misaligned"):
+        call("run_without_memory", work, RuntimeError("CUDA error: misaligned address"), tmp_path)

@@ -12,7 +12,8 @@ from ray.util.placement_group import PlacementGroup, placement_group_table, remo
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines.support.errors import VSRError, mistake
-from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
+from pipelines.support.machine.memory import is_out_of_gpu_memory
+from pipelines.training.batches.microbatches import TooLarge
 
 _MAX_FAILURES = 3
 """The number of failures without a new checkpoint after which a training is abandoned."""
@@ -89,7 +90,7 @@ def worker_error(error: TrainingFailedError) -> Exception:
             return failure
         if isinstance(failure, VSRError):
             raise failure from None
-        if is_out_of_memory(failure):
+        if is_out_of_gpu_memory(failure):
             raise VSRError(
                 "the GPU ran out of memory while the training loaded, validated or saved its "
                 "networks: end other programs on it, or use a larger GPU."

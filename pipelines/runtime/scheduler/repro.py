@@ -184,9 +184,11 @@ def repro(
             space.announce(root, loaded, todo, retested=downstream(graph, retrained))
         if dry:
             return True
+        from pipelines.runtime import tracking
         from pipelines.runtime.ray import cluster
 
         cluster.preflight()
+        tracking.check_server_version()
         if loaded and todo_is_final:
             data_checks.check(root, loaded, todo)
         if todo_is_final and not skip_missing and not _are_ready(root, todo):

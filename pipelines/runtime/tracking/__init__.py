@@ -14,7 +14,7 @@ Read `runs.py` first. The other files, by what they do:
 - MLflow's web interface: `views`, `web`
 """
 
-from pipelines.runtime.tracking.connection import preflight, uri
+from pipelines.runtime.tracking.connection import check_server_version, preflight, uri
 from pipelines.runtime.tracking.models import register_model, set_alias
 from pipelines.runtime.tracking.names import device_tags, run_name
 from pipelines.runtime.tracking.runs import RUN_KEY, Run, find_runs, supersede

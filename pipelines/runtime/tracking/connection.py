@@ -19,6 +19,7 @@ from pipelines import params
 from pipelines.runtime import experiments
 from pipelines.runtime.tracking import projects
 from pipelines.runtime.tracking.encoding import redact
+from pipelines.runtime.tracking.lookup import all_pages
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
@@ -42,6 +43,9 @@ os.environ.setdefault("MLFLOW_SERVER_ENABLE_JOB_EXECUTION", "false")
 
 KNOWN_SCHEMA = "3.17.2"
 """The version of MLflow whose tables `_relocate_artifacts` was tested with."""
+
+OLDEST_SERVER = 3
+"""The oldest major version of an MLflow server that works. Earlier ones have no logged models."""
 
 _PREFLIGHT_SECONDS = "5"
 _EXPERIMENT_TAGS = {"mlflow.experimentKind": "custom_model_development"}
@@ -94,9 +98,10 @@ def preflight() -> None:
 
     Raises:
         VSRError: the server of `MLFLOW_TRACKING_URI` does not answer within seconds or rejects
-            the request, or the database cannot be used.
+            the request, it is too old, or the database cannot be used.
     """
     store = uri()
+    check_server_version()
     defaults = {
         name: os.environ[name]
         for name in ("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "MLFLOW_HTTP_REQUEST_TIMEOUT")
@@ -109,6 +114,36 @@ def preflight() -> None:
             connect(store, create=True).search_experiments(max_results=1)
     finally:
         os.environ.update(defaults)
+
+
+def check_server_version() -> None:
+    """Refuse a server that is too old. One that does not tell its version is left to `preflight`.
+
+    Raises:
+        VSRError: the server of `MLFLOW_TRACKING_URI` is older than `OLDEST_SERVER`.
+    """
+    store = os.environ.get("MLFLOW_TRACKING_URI", "")
+    if not store.startswith(("http://", "https://")):
+        return
+    import mlflow
+    from mlflow.exceptions import MlflowException
+    from mlflow.utils.credentials import get_default_host_creds
+    from mlflow.utils.rest_utils import http_request
+
+    try:
+        login = get_default_host_creds(store)
+        answer = http_request(
+            login, "/version", "GET", max_retries=0, timeout=int(_PREFLIGHT_SECONDS)
+        )
+    except MlflowException:
+        return
+    version = re.fullmatch(r"(\d+)\.\d+\S*", answer.text.strip())
+    if answer.ok and version and int(version[1]) < OLDEST_SERVER:
+        raise VSRError(
+            f"the server at MLFLOW_TRACKING_URI={redact(store)} has MLflow {version[0]}, which "
+            f"cannot store the models of MLflow {mlflow.__version__} here: upgrade it to version "
+            f"{OLDEST_SERVER}, or unset MLFLOW_TRACKING_URI to store runs in a local file."
+        )
 
 
 def connect(store: str, *, create: bool = False) -> MlflowClient:
@@ -307,7 +342,7 @@ def _relocate_artifacts(client: MlflowClient, path: Path) -> None:
     from mlflow.entities import ViewType
 
     moved = {}
-    for experiment in client.search_experiments(ViewType.ALL):
+    for experiment in all_pages(client.search_experiments, ViewType.ALL):
         location = experiment.artifact_location
         ending = _artifacts(Path("/mlflow.db"), experiment.name).removeprefix("file://")
         ours = location.startswith("file:") and location.endswith(ending)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking.connection import connect, translate_errors
+from pipelines.runtime.tracking.lookup import all_pages
 from pipelines.support.errors import VSRError
 from pipelines.training.monitoring import Points, curves
 
@@ -75,7 +76,7 @@ def recall(root: Path, run_key: str) -> Points:
     for store in dict.fromkeys([tracking.uri(), local_store]):
         with suppress(VSRError), translate_errors(store):  # the local store need not exist
             client = connect(store)
-            everywhere = [each.experiment_id for each in client.search_experiments()]
+            everywhere = [each.experiment_id for each in all_pages(client.search_experiments)]
             where = f"tags.`{tracking.RUN_KEY}` = '{run_key}' AND status = 'FINISHED'"
             for run in client.search_runs(everywhere, where):
                 points = keep(root, run_key, tracking.Run(store, run.info.run_id))

@@ -1,7 +1,7 @@
-"""Looks up runs and models that a user may have deleted."""
+"""Looks up runs and models that a user may have deleted, and lists more than one page."""
 
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -16,3 +16,15 @@ def if_exists(get: Callable[[str], T], name: str) -> T | None:
         if error.error_code != "RESOURCE_DOES_NOT_EXIST":
             raise
         return None
+
+
+def all_pages(search: Callable[..., list[T]], *arguments: Any, **options: Any) -> list[T]:
+    """All results of a search of the client, such as `search_experiments`, which returns only 1,000."""
+    found: list[T] = []
+    token = None
+    while True:
+        page = search(*arguments, **options, page_token=token)
+        found += page
+        token = page.token  # type: ignore[attr-defined]
+        if not token:
+            return found

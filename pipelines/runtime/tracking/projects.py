@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from pipelines import params
 from pipelines.runtime import experiments
-from pipelines.runtime.tracking.lookup import if_exists
+from pipelines.runtime.tracking.lookup import all_pages, if_exists
 from pipelines.support.checkout import PROJECT
 from pipelines.support.errors import VSRError
 
@@ -117,7 +117,9 @@ def _experiments(client: MlflowClient, where: str) -> list[Experiment]:
     """The experiments that match a filter, deleted ones too, with the oldest first."""
     from mlflow.entities import ViewType
 
-    return client.search_experiments(ViewType.ALL, filter_string=where, order_by=["creation_time"])
+    return all_pages(
+        client.search_experiments, ViewType.ALL, filter_string=where, order_by=["creation_time"]
+    )
 
 
 def _prefix_of(experiment: Experiment) -> str:

@@ -32,7 +32,7 @@ from pipelines.runtime.tracking.connection import (
     uri,
 )
 from pipelines.runtime.tracking.encoding import finite, image_key, redact, valid_key
-from pipelines.runtime.tracking.lookup import if_exists
+from pipelines.runtime.tracking.lookup import all_pages, if_exists
 from pipelines.runtime.tracking.provenance import dataset_inputs, provenance_tags
 from pipelines.support.errors import VSRError
 
@@ -361,18 +361,11 @@ def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
         VSRError: MLflow does not answer or reports an error.
     """
     store = uri()
-    runs: dict[Run, dict[str, str]] = {}
     with translate_errors(store):
         client = connect(store)
-        stored_experiment = client.get_experiment_by_name(projects.scoped(client, experiment))
-        token: str | None = None
-        while stored_experiment and token != "":
-            page = client.search_runs(
-                [stored_experiment.experiment_id], where, max_results=1000, page_token=token
-            )
-            runs |= {Run(store, run.info.run_id): dict(run.data.tags) for run in page}
-            token = page.token or ""
-    return runs
+        stored = client.get_experiment_by_name(projects.scoped(client, experiment))
+        found = all_pages(client.search_runs, [stored.experiment_id], where) if stored else []
+    return {Run(store, run.info.run_id): dict(run.data.tags) for run in found}
 
 
 def supersede(runs: Mapping[Run, Mapping[str, str]]) -> None:
@@ -397,7 +390,7 @@ def all_exist(ids: Sequence[str]) -> bool:
     preflight()
     with translate_errors(uri()):
         client = connect(uri())
-        everywhere = [each.experiment_id for each in client.search_experiments()]
+        everywhere = [each.experiment_id for each in all_pages(client.search_experiments)]
         for first in range(0, len(ids), 100):
             batch = ids[first : first + 100]
             listed = ", ".join(map(repr, batch))

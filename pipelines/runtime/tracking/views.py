@@ -24,6 +24,7 @@ from pipelines.runtime.tracking.connection import (
     uri,
 )
 from pipelines.runtime.tracking.encoding import image_key, valid_key
+from pipelines.runtime.tracking.lookup import all_pages
 
 BEST = "best-three"
 """The view of the best methods under every degradation, which `vsr ui` opens."""
@@ -216,7 +217,9 @@ def view_addresses(*, empty: bool = True) -> dict[str, str]:
     with translate_errors(store):
         client = connect(store)
         prefix = projects.scoped(client, f"{projects.DEFAULT}/")
-        experiments = [each for each in client.search_experiments() if each.name.startswith(prefix)]
+        experiments = [
+            each for each in all_pages(client.search_experiments) if each.name.startswith(prefix)
+        ]
         for experiment in experiments:
             identifier = experiment.experiment_id
             for name, saved in _views_in(experiment.tags).items():

@@ -13,7 +13,6 @@ from itertools import islice
 import torch
 
 from models.common.threads import use_one_core
-from pipelines.own_code import OwnCodeError
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.uploads import Uploads
 from pipelines.training.batches.batch import CPU, Batch
@@ -50,19 +49,6 @@ class TooLarge(VSRError):
             "VSR_TRAIN_SHARDED=1; or set `recompute` or `precision: bfloat16` in the recipe, or "
             "lower its `crop` or `clip_length`."
         )
-
-
-def is_out_of_memory(error: BaseException) -> bool:
-    """Return whether an exception means that the GPU ran out of memory.
-
-    This covers PyTorch's allocator and CUDA libraries, which report it only in their message.
-    """
-    if isinstance(error, OwnCodeError) and error.__cause__ is not None:
-        return is_out_of_memory(error.__cause__)
-    in_library = isinstance(error, RuntimeError) and any(
-        words in str(error) for words in ("error: out of memory", "ALLOC_FAILED")
-    )
-    return in_library or isinstance(error, torch.OutOfMemoryError)
 
 
 def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:

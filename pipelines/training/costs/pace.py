@@ -40,7 +40,8 @@ def steps_in(
     Raises:
         VSRError: not even one sample fits into the GPU.
     """
-    from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
+    from pipelines.support.machine.memory import is_out_of_gpu_memory
+    from pipelines.training.batches.microbatches import TooLarge
 
     share = -(-training.batch // workers)
     samples = min(share, settings.TRAIN_MICROBATCH.get() or share)
@@ -49,7 +50,7 @@ def steps_in(
             seconds = _step_seconds(network, training, device, samples, threads) * share / samples
             return max(1, round(60 * minutes / (_OVERHEAD * seconds)))
         except RuntimeError as error:
-            if not is_out_of_memory(error):
+            if not is_out_of_gpu_memory(error):
                 raise
             if samples == 1:
                 raise TooLarge(1) from error

@@ -24,8 +24,8 @@ from pipelines.restoring.runners import prepared
 from pipelines.restoring.speed import PLAIN
 from pipelines.support.console.notes import Note
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.memory import is_out_of_gpu_memory
 from pipelines.training.attributes import Needed
-from pipelines.training.batches.microbatches import is_out_of_memory
 from pipelines.training.costs.memory import Shapes
 from pipelines.training.learners import Learner
 from pipelines.training.preflight import independence
@@ -265,4 +265,4 @@ def _lacks_hardware(error: VSRError) -> bool:
     """
     cause = error.__cause__
     needs_gpu = _device().type == "cpu" and re.search(r"\b(CUDA|NVIDIA)\b", str(cause))
-    return isinstance(cause, Exception) and bool(needs_gpu or is_out_of_memory(cause))
+    return isinstance(cause, Exception) and bool(needs_gpu or is_out_of_gpu_memory(cause))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import http.server
 import json
 import os
@@ -17,6 +18,8 @@ from typing import Any
 import boto3
 import numpy as np
 import pytest
+from botocore.credentials import SSOProvider
+from botocore.tokens import SSOTokenProvider
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from moto.core import DEFAULT_ACCOUNT_ID
@@ -344,6 +347,28 @@ def test_no_credentials(s3: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     )
     monkeypatch.setenv("AWS_PROFILE", "nowhere")
     fault("s3://footage/clips", "the S3 settings are not valid .ProfileNotFound.: check")
+
+
+@pytest.mark.parametrize(
+    "profile",
+    [
+        "sso_session = lab\n[sso-session lab]\nsso_start_url = lab\nsso_region = us-east-1",
+        "sso_start_url = lab\nsso_region = us-east-1",
+    ],
+    ids=["session", "legacy"],
+)
+def test_an_expired_login(profile: str, s3: Any, tmp_path: Path, monkeypatch) -> None:
+    """The token is that of `aws sso login`. botocore sees its date, and asks no server."""
+    token = {"accessToken": SECRET, "expiresAt": "2020-01-01T00:00:00Z"}
+    cached = tmp_path / f"{hashlib.sha1(b'lab').hexdigest()}.json"
+    cached.write_text(json.dumps(token))
+    for owner in SSOProvider, SSOTokenProvider:
+        monkeypatch.setattr(owner, "_SSO_TOKEN_CACHE_DIR", str(tmp_path))
+    (tmp_path / "config").write_text(f"[default]\nsso_account_id = 1\nsso_role_name = r\n{profile}")
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
+    fault("s3://footage/clips", "login to AWS is missing or has expired: run `aws sso login`")
 
 
 @pytest.mark.slow

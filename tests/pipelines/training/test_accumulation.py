@@ -23,7 +23,7 @@ from pipelines.runtime.ray import trainer
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.batch import Batch
-from pipelines.training.batches.microbatches import Feeder, divide, is_out_of_memory
+from pipelines.training.batches.microbatches import Feeder, divide
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.flow import FlowTask
@@ -192,15 +192,6 @@ def test_every_sample_is_in_one_micro_batch() -> None:
                 for part in divide(batch, rank, world, 3)
                 for index in part
             ] == [*range(batch)]
-
-
-def test_out_of_memory_is_recognised_in_libraries() -> None:
-    assert is_out_of_memory(
-        RuntimeError("CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`")
-    )
-    assert is_out_of_memory(RuntimeError("CUDA error: out of memory")) and not is_out_of_memory(
-        RuntimeError("CUDA error: misaligned")
-    )
 
 
 class Greedy(Gan):

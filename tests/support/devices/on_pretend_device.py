@@ -40,7 +40,15 @@ from pipelines.training.starts.flow import flow_task
 from pipelines.training.state import State, final_weights
 from pipelines.training.tasks import restoration_task
 from tests.support.devices.pretend_apple import apple
-from tests.support.devices.pretend_device import DEVICE, PEAK, OnDevice, Stream, syncs, uploads
+from tests.support.devices.pretend_device import (
+    DEVICE,
+    PEAK,
+    OnDevice,
+    Stream,
+    syncs,
+    uploads,
+    without_memory,
+)
 from tests.support.moving import masks_store, picture, schedule, training, truth_store
 from tests.support.networks.lively import liven
 from tests.support.networks.space_time import BLUR, degraded, hr_clips, meta
@@ -586,3 +594,19 @@ def restore_in_little_memory(name: str, room: int) -> tuple[bool, str]:
     with patch.object(network, "held", counted), redirect_stderr(io.StringIO()) as said:
         frames = list(with_offloading(network, str(DEVICE), frames_from))
     return np.array_equal(frames, expected), said.getvalue()
+
+
+def run_without_memory(work: str, error: Exception, folder: Path) -> None:
+    """Train, restore, or compute masks or flow, on a device whose libraries raise `error`."""
+    clip = np.stack([picture(t, 0) for t in range(2)])
+    size = clip.shape[1:3]
+    works: dict[str, Callable[[], Any]] = {
+        "training": lambda: loop.fit(Gan(Path()), recipe(), device=DEVICE),
+        "restoring": lambda: [
+            *restore(_create("basicvsr"), clip, window=2, overlap=0, device=DEVICE)
+        ],
+        "masks": lambda: masks.Masks(_tiny_sam("sam2", folder), str(DEVICE)).frame(clip[0]),
+        "flow": lambda: [*flows.Flows(_random_raft(folder, 1), str(DEVICE)).stream(clip, size)],
+    }
+    with without_memory(error):
+        works[work]()

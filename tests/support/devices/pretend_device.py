@@ -53,6 +53,8 @@ _CPU = torch.device("cpu")
 CUDNN_SAMPLES = 2**16
 """cuDNN's `grid_sample` refuses a batch of so many (pytorch/pytorch#88380)."""
 
+_shortage: list[Exception] = []
+
 syncs: list[str] = []
 """The operators that have made the host wait."""
 
@@ -254,6 +256,16 @@ def _to_device(result: Any, written: dict[int, OnDevice]) -> Any:
     )
 
 
+@contextmanager
+def without_memory(error: Exception) -> Iterator[None]:
+    """During the block, every convolution and product of matrices raises `error`."""
+    _shortage.append(error)
+    try:
+        yield
+    finally:
+        _shortage.clear()
+
+
 def _check(
     operator: OpOverload,
     args: tuple[Any, ...],
@@ -264,6 +276,8 @@ def _check(
     """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in
     both directions.
     """
+    if _shortage and operator.overloadpacket in (aten.convolution, aten.mm, aten.addmm):
+        raise _shortage[0]
     if kwargs.get("generator") is not None:
         raise RuntimeError(f"{operator} got a generator of the CPU for the device")
     if operator is aten.grid_sampler_2d.default and len(args[0]) >= CUDNN_SAMPLES:

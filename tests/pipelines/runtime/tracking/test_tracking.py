@@ -9,8 +9,10 @@ import shutil
 import socket
 import sqlite3
 import subprocess
+import threading
 from collections.abc import Iterator
 from contextlib import closing
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from multiprocessing import Queue
 from pathlib import Path
 
@@ -23,9 +25,12 @@ from mlflow import MlflowClient
 import vsr
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import Run, models, views
+from pipelines.runtime.tracking.lookup import all_pages
+from pipelines.runtime.tracking.runs import all_exist
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from tests.support.processes import context
+from tests.support.project import workspace
 from tests.support.servers import free_port, mlflow_server, stop
 
 DIGEST = "d41d8cd98f00b204e9800998ecf8427e.dir"
@@ -529,3 +534,40 @@ def test_a_real_server_that_stops(
     stop(process)
     with pytest.raises(VSRError, match="no MLflow server answers"):
         run.metrics(2, {"psnr": 32.0})
+
+
+@pytest.mark.slow
+def test_listings_are_complete_with_1001_experiments(store: str) -> None:
+    """Ours is the oldest, and MLflow lists the newest thousand first."""
+    run = start()
+    views.save_view("vsr/methods", "mine", views.View("", {}, "", []))
+    with closing(sqlite3.connect(store.removeprefix("sqlite:///"))) as database, database:
+        database.executemany(
+            "INSERT INTO experiments (name, artifact_location, lifecycle_stage, creation_time) "
+            "VALUES (?, 's3://others', 'active', 9e12)",
+            [(f"other/{number}",) for number in range(1000)],
+        )
+    client = MlflowClient(store)
+    assert "vsr/methods" not in {each.name for each in client.search_experiments()}
+    assert len({each.name for each in all_pages(client.search_experiments)}) == 1002  # and Default
+    assert all_exist([run.id]) and "mine" in views.view_addresses()
+
+
+@pytest.mark.slow
+def test_an_old_server_is_named_before_any_stage(tmp_path: Path) -> None:
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(200 if self.path == "/version" else 404)
+            self.end_headers()
+            self.wfile.write(b"2.22.2")
+
+    project = workspace(tmp_path / "study", {})
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        address = f"http://127.0.0.1:{server.server_port}"
+        said = project.run("vsr", "repro", "ingest", status=1, MLFLOW_TRACKING_URI=address)
+        server.shutdown()
+    assert (
+        f"has MLflow 2.22.2, which cannot store the models of MLflow {mlflow.__version__}" in said
+    )
+    assert not (project.root / "dvc.lock").exists()

@@ -15,7 +15,7 @@ from torchvision.models.optical_flow.raft import make_coords_grid, upsample_flow
 
 from models.native.convolution import use_native
 from pipelines import params, weights
-from pipelines.priors.raft_layers import Correlation, SplitGRU
+from pipelines.priors.raft_layers import Correlation, Mixing, SplitGRU
 from pipelines.support.machine.memory import if_out_of_memory
 
 
@@ -31,6 +31,7 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     layout = torch.channels_last if device == "cpu" else torch.contiguous_format
     network.to(memory_format=layout)
     if device == "cpu":
+        network.update_block.motion_encoder.convcorr1[0].__class__ = Mixing
         use_native(network)
 
     def estimate(frames: Tensor) -> tuple[Tensor, Tensor]:

@@ -65,6 +65,15 @@ class Correlation:
         return indices, inside[:-1] * (1 - fraction), inside[1:] * fraction
 
 
+class Mixing(nn.Conv2d):
+    """A 1x1 convolution that reads the result of `Correlation.around` without reordering it."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        count, _, height, width = x.shape
+        pixels = F.linear(x.transpose(0, 1).flatten(1).T, self.weight.flatten(1), self.bias)
+        return pixels.view(count, height, width, -1).permute(0, 3, 1, 2)
+
+
 class SplitGRU(nn.Module):
     """torchvision's `ConvGRU`, whose convolutions are divided by their inputs instead of by gates.
 

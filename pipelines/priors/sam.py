@@ -17,6 +17,7 @@ from torch import Tensor
 
 from pipelines import params, weights
 from pipelines.priors.feeding import computed_on
+from pipelines.priors.products import use_onednn
 from pipelines.priors.sam_decoder import Decoder
 from pipelines.priors.sam_encoder import Encoder
 from pipelines.support.errors import VSRError
@@ -50,7 +51,7 @@ class Segmenter:
     def __init__(self, model: params.Sam, device: str) -> None:
         self._model, self._device = model, device
         self._network, self._processor = _load(model)
-        self._network.to(device)
+        use_onednn(self._network.to(device))
         self._encoder = _encoder(self._network, model)
         self._side = self._network.config.prompt_encoder_config.image_size
         on_gpu = gpu_module(torch.device(device)) is not None

@@ -45,7 +45,7 @@ class Decoder:
         self._placed = self._image + self._positions
         self._projected: dict[nn.Linear, Tensor] = {}
         convs = self._layers.upscale_conv1, self._layers.upscale_conv2
-        self._upscaling = [conv.weight.permute(0, 2, 3, 1).flatten(1) for conv in convs]
+        self._upscaling = [conv.weight.permute(2, 3, 1, 0).flatten(0, 2) for conv in convs]
         # What is added after each upscaling, in the order of `_upscale`. Only SAM 2 has finer
         # features.
         self._added = [conv.bias.repeat(4) for conv in convs]
@@ -108,8 +108,7 @@ class Decoder:
         together = 1 if image.is_cpu else len(kept_points)
         parts = zip(filters.split(together), kept_points.split(together), strict=True)
         all_logits = [
-            matmul(self._upscale(image.index_select(0, chosen)), part.mT).mT
-            for part, chosen in parts
+            part @ self._upscale(image.index_select(0, chosen)).mT for part, chosen in parts
         ]
         logits = torch.cat(all_logits).flatten(0, 1)[kept_masks]
         height, width = self._size
@@ -151,7 +150,7 @@ class Decoder:
         ).softmax(3)
         heads, projection = weights.shape[1], attention.v_proj
         if image is self._image:
-            values = matmul(weights, self._project(projection, image, heads).mT).transpose(1, 2)
+            values = _by_head(weights, self._project(projection, image, heads).mT).transpose(1, 2)
             return _output(attention)(values.flatten(2))
         mixed = matmul(weights.flatten(1, 2), image).unflatten(1, weights.shape[1:3])
         values = torch.einsum("phtc,hdc->pthd", mixed, projection.weight.unflatten(0, (heads, -1)))
@@ -189,17 +188,17 @@ class Decoder:
         heads = attention.num_attention_heads
         tokens = tokens.unflatten(2, (heads, -1)).transpose(1, 2) * attention.scaling
         if image is self._image:
-            return matmul(tokens, self._project(projection, self._placed, heads))
+            return _by_head(tokens, self._project(projection, self._placed, heads))
         filters = torch.einsum(
             "phtd,hdc->phtc", tokens, projection.weight.unflatten(0, (heads, -1))
         )
         of_image = matmul(filters.flatten(1, 2), image.mT).unflatten(1, (heads, -1))
-        return of_image.add_(matmul(tokens, self._project(projection, self._positions, heads)))
+        return of_image.add_(_by_head(tokens, self._project(projection, self._positions, heads)))
 
     def _project(self, projection: nn.Linear, shared: Tensor, heads: int) -> Tensor:
         """Project pixels (N, C) that all points share to (heads, D / heads, N), once per layer."""
         if projection not in self._projected:
-            projected = linear(shared, projection.weight, projection.bias)
+            projected = projection(shared)
             self._projected[projection] = projected.T.unflatten(0, (heads, -1)).contiguous()
         return self._projected[projection]
 
@@ -211,11 +210,16 @@ class Decoder:
         """
         layers, norm = self._layers, self._layers.upscale_layer_norm
         first, second = self._upscaling
-        x = matmul(image, first).add_(self._added[0]).view(len(image), -1, len(second))
+        x = linear(image, first).add_(self._added[0]).view(len(image), -1, second.shape[1])
         x = layers.activation(F.layer_norm(x, x.shape[2:], norm.weight, norm.bias, norm.eps))
-        return layers.activation(matmul(x, second).add_(self._added[1])).view(
-            len(image), -1, second.shape[1] // 4
+        return layers.activation(linear(x, second).add_(self._added[1])).view(
+            len(image), -1, len(second) // 4
         )
+
+
+def _by_head(tokens: Tensor, shared: Tensor) -> Tensor:
+    """Multiply (P, heads, T, K) by (heads, K, N), which is not repeated for the points."""
+    return torch.einsum("phtk,hkn->phtn", tokens, shared)
 
 
 def _output(attention: SamAttention | Sam2Attention) -> nn.Linear:

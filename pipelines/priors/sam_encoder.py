@@ -24,12 +24,16 @@ BAND_PIXELS = 1024
 
 
 class Encoder:
-    """Embeds frames as `network`, a `Sam2Model`, does. Their side is that of its configuration."""
+    """Embeds frames as `network`, a `Sam2Model` after `products.use_onednn`, does.
+
+    Their side is that of its configuration.
+    """
 
     def __init__(self, network: Any) -> None:
         self._network = network
         self._backbone = network.vision_encoder.backbone
         self._neck = network.vision_encoder.neck
+        self._has_gelu = self._backbone.config.hidden_act == "gelu"
         with torch.no_grad():
             finest = network.backbone_feature_sizes[0]
             self._positions = self._backbone._get_pos_embed(finest).contiguous()
@@ -40,7 +44,8 @@ class Encoder:
         x = patches + self._positions
         stages = []
         for index, block in enumerate(self._backbone.blocks):
-            x = _join([_block(block, band) for band in _bands(x, block.window_size)], dim=1)
+            bands = _bands(x, block.window_size)
+            x = _join([_block(block, band, self._has_gelu) for band in bands], dim=1)
             if index in self._backbone.stage_ends:
                 stages.append(x)
         decoder = self._network.mask_decoder
@@ -75,16 +80,16 @@ def _bands(x: Tensor, window: int) -> tuple[Tensor, ...]:
     return x.split(windows * window, dim=1)
 
 
-def _block(block: Any, x: Tensor) -> Tensor:
-    """Apply a `Sam2MultiScaleBlock` to (N, H, W, C)."""
+def _block(block: Any, x: Tensor, fused: bool) -> Tensor:
+    """Apply a `Sam2MultiScaleBlock` to (N, H, W, C). `fused` says that its activation is GELU."""
     normalised = block.layer_norm1(x)
     if block.dim != block.dim_out:
-        x = _pool(linear(normalised, block.proj.weight, block.proj.bias), block.query_stride)
+        x = _pool(block.proj(normalised), block.query_stride)
     attended = _attend(block.attn, normalised, block.window_size)
-    x = linear(attended, block.attn.proj.weight, block.attn.proj.bias).add_(x)
-    mlp = block.mlp
-    hidden = mlp.activation(linear(block.layer_norm2(x), mlp.proj_in.weight, mlp.proj_in.bias))
-    return linear(hidden, mlp.proj_out.weight, mlp.proj_out.bias).add_(x)
+    x, mlp = block.attn.proj(attended, skip=x), block.mlp
+    hidden = mlp.proj_in(block.layer_norm2(x), gelu=fused)
+    out: Tensor = mlp.proj_out(hidden if fused else mlp.activation(hidden), skip=x)
+    return out
 
 
 def _attend(attention: Any, x: Tensor, window: int) -> Tensor:
@@ -92,7 +97,7 @@ def _attend(attention: Any, x: Tensor, window: int) -> Tensor:
 
     The result is smaller if the queries are pooled.
     """
-    projected = linear(x, attention.qkv.weight, attention.qkv.bias)
+    projected = attention.qkv(x)
     if not window:
         return _attend_within(attention, projected, x.shape[1], x.shape[2])
     rows = []

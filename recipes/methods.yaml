@@ -79,10 +79,10 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
     training: &compared
       initial: near_base
       iterations: 3000
-      batch: 2
+      batch: 1
       crop: 24
       clip_length: 5
-      rate: 2.5e-3
+      rate: 2.0e-3
       final_rate: 1.0e-5
       warmup: 20
       optimiser: {kind: muon, betas: [0.95, 0.99], decay: 0.05}
@@ -210,7 +210,7 @@ basicvsr:                       # CVPR 2021
     training: &claims_seem {<<: *claims, iterations: 3400, rate: 1.0e-3}
   compared:
     options: &compared_basicvsr {channels: 16, blocks: 6, upsample_channels: 8, base: bicubic, flow: dis}
-    training: {<<: *compared, rate: 2.5e-3}
+    training: {<<: *compared, rate: 4.0e-3}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
@@ -393,7 +393,7 @@ seem_basicvsr:
     training: *claims_seem
   compared:
     options: {<<: *compared_basicvsr, aided: true}
-    training: {<<: *compared, rate: 2.5e-3}
+    training: {<<: *compared, rate: 4.0e-3}
   claims_zeroed:
     options: {<<: *claims_basicvsr, aided: true, zeroed: true}
     training: *claims_seem
@@ -500,7 +500,7 @@ basicvsr_plusplus_dcgu:
     training: *claims_any_scale
   compared:
     options: {<<: *claims_dcgu_v2, channels: 12, blocks: 1, outer_blocks: 1, hidden: 16}
-    training: {<<: *compared, rate: 2.5e-3}
+    training: {<<: *compared, rate: 4.0e-3}
   context_bicubic:              # DCGU, Table 4
     options: {<<: *dcgu, context: bicubic}
     training: *published_any_scale_plusplus
@@ -672,7 +672,7 @@ dap_64:                         # WACV 2023; the authors published no code, so s
     training: *claims_dap_training
   compared:
     options: {<<: *claims_dap, encoder_channels: 8, blocks: 2}
-    training: {<<: *compared, rate: 2.5e-3, losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]}
+    training: {<<: *compared, rate: 4.0e-3, losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]}
 dap_128:
   published:
     as_published: true
@@ -713,7 +713,7 @@ rdg_s:
     options: {<<: *claims_rdg_s, channels: 8, surfaces: false}
     training:
       <<: *compared
-      rate: 2.5e-3
+      rate: 4.0e-3
       losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 1, squared: true}]
 
 sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps
@@ -870,7 +870,7 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
     training: &compared_denoiser
       <<: *compared
       initial: default
-      rate: 2.5e-3
+      rate: 4.0e-3
       groups: [{prefix: vae., rate: 0, frozen: 0}]
       losses: [{kind: own, weight: 0.05, of: residual}, {kind: l1, weight: 1, of: cleaned}]
   compared:                     # starts from `compared_denoiser`
@@ -914,7 +914,7 @@ star_mini:                      # arXiv:2501.02976
     training:
       <<: *compared
       initial: default
-      rate: 2.5e-3
+      rate: 4.0e-3
       groups: [{prefix: vae., rate: 0, frozen: 0}]
       losses: [*star_residual, {kind: own, weight: 100, of: frequency}]
 
@@ -1283,7 +1283,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
   claims_10_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 10}}
   compared:                     # stage 2 and, when restoring, stage 3
     options: {<<: *claims_ada, blocks: 10}
-    training: {<<: *compared, rate: 2.5e-3, losses: *ada_losses, drop_frames: true, meta: {steps: 2, rate: 0.01, order: 1}}
+    training: {<<: *compared, rate: 4.0e-3, losses: *ada_losses, drop_frames: true, meta: {steps: 2, rate: 0.01, order: 1}}
     adaptation: *ada_adapts
 zooming_slowmo:                 # CVPR 2020: clips of seven frames, of which the network gets four
   published:

@@ -1,5 +1,21 @@
 # Methods by name. Each profile has the network's options and its training recipe (pipelines/params/methods.py, docs/methods.md).
 # `<<` copies another recipe. Entries under `experiments` and `baselines` in params.yaml choose a profile.
+#
+# The profiles `published` differ from BasicSR's option files (commit 8d56e3a) in these details:
+# - BasicVSR, IconVSR, BasicVSR++: no moving average. In BasicSR: a moving average of 0.999 is saved, but not tested.
+# - These and EDVR: `frozen: 5000` or `50000` freezes for that many steps. In BasicSR: one step fewer.
+# - EDVR: the first step after a restart has the period's full learning rate. In BasicSR: that step has the final rate.
+# - EDVR: the loss is the sum over all 32 samples. In BasicSR: the mean of eight GPUs' sums, which is an eighth of it. Adam cancels the
+#   factor, except against its `eps`.
+# - EDVR: the seed is 0. In BasicSR: 10.
+# - EDVR-M: the second stage starts from the first stage's moving average. In BasicSR: from its last weights.
+# - EDVR-L: a moving average of 0.999, from which the second stage starts. In BasicSR: none. Its files have `ema_decay` under `network_g`,
+#   where it makes BasicSR fail.
+# - Real-ESRGAN: eight orientations. In BasicSR: horizontal flips.
+# - Real-ESRGAN: each crop is degraded by itself. In BasicSR: 400×400 pixels are degraded and then cropped, and batches are mixed in a pool
+#   of 180 pairs.
+# - Real-ESRGAN: the discriminator sees the restored frames first, and uses PyTorch's `parametrizations.spectral_norm`. In BasicSR: it sees
+#   the real frames first, and uses `torch.nn.utils.spectral_norm`.
 
 bicubic:
   published:

@@ -1,4 +1,17 @@
 # Ada-VSR's claims, on its networks at a quarter of their width; for two cores
+#
+# Adaptation to the test clip helps a little, and meta-training adds nothing measurable. The gain from adaptation is significant on Vid4
+# (+0.20 dB), but not on the twelve scenes alone (+0.14 dB).
+#
+# Ada-VSR has a spatial and a temporal network, here with 16 channels each. They are first trained together under bicubic downscaling. Two
+# trainings continue from that checkpoint, on the same blurs and for the same number of steps. One is meta-training with first-order
+# gradients, and the other is ordinary supervised training.
+#
+# - For the claims about meta-training, both results adapt to each test clip by the inner loop of the meta-training. They are given the
+#   clip's true blur.
+# - The claim about adaptation uses the adaptation of our configuration at the paper's size (the profile `published`): five steps of Adam,
+#   with an estimated blur. On validation clips, that gained more than the inner loop. The control is the meta-trained network without
+#   adaptation.
 
 corpora:
   collage_short: {kind: collage, source: data/code/parallax.json, seed: 10, height: 192, width: 192, frames: 8, soft: 0.1, restless: 0.15,

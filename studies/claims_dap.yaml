@@ -1,4 +1,21 @@
 # DAP's claims, on DAP at half its width; for two cores
+#
+# Both published claims are confirmed, at less than a quarter of their published effects. On Vid4 alone, the offsets give +0.23 dB, and the
+# second claim (four samples beat one) is not significant.
+#
+# The attention weights themselves add nothing measurable. The second claim changes two things at once: it adds attention, and it raises the
+# number of samples. The third claim isolates the attention, because its control is trained with the plain mean of four samples (the option
+# `uniform`).
+#
+# The network has the published depth, but 32 channels instead of 64, and three pyramid levels. Unlike the shipped `dap_lite`, it gets no
+# help from Lucas-Kanade flow. From random weights, its offsets stay at zero for hundreds of steps. The option `aided` therefore adds three
+# aids for a short training, which the paper does not have:
+#
+# 1. a warping loss on the offsets;
+# 2. offset predictors that are initialised to compute a cost volume;
+# 3. value projections of the attention that are initialised to the identity.
+#
+# The first two aids act only on a network that has offsets. The measured effect of the offsets therefore includes the effect of these aids.
 
 corpora:
   collage_short: {kind: collage, source: data/code/parallax.json, seed: 10, height: 192, width: 192, frames: 8, soft: 0.1, restless: 0.15,

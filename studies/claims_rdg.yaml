@@ -1,4 +1,16 @@
 # RDG's claims, on RDG-S and SAFMN at their published sizes; for two cores
+#
+# RDG-S beats bicubic by 1.0 dB on clips from our renderer, and by 0.8 dB on a shot from Blender. But this short training makes little use
+# of depth, normals and albedo. The authors' pretrained weights do use their buffers.
+#
+# RDG-S and SAFMN have their published sizes. `collage` has no G-buffers, so they are trained on `parallax`, the synthetic 3D scenes of our
+# own renderer. These are rendered with noise in the lighting, but none in the buffers. The control keeps all layers and the motion vectors,
+# and gets zeros for depth, normals and albedo.
+#
+# There are two test sets: `path_traced` has 18 clips from our renderer, and `blender` is one shot rendered by Blender's Cycles.
+#
+# In our renderer, a frame is exactly albedo × shading, so the albedo would give the answer away. The study therefore varies the buffers to
+# imitate other renderers.
 
 corpora:                          # `collage` and Vid4 have no G-buffers
   path_traced: {kind: parallax, source: data/code/parallax.json, seed: 12, height: 192, width: 256, frames: 10,

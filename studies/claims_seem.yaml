@@ -1,4 +1,16 @@
 # SEEM's claims, on a small BasicVSR with SAM 2.1's masks; for two cores
+#
+# Neither SEEM's modules nor SAM's masks made a difference beyond 0.05 dB. SEEM and its backbone both beat bicubic by 1.6 dB on Vid4. The
+# experiment is much smaller than the paper's: SEEM's channel attention has one hidden unit, the training has only 150 clips, and SAM
+# segments their 80×80 frames from a 6×6 grid of points.
+#
+# The backbone is a BasicVSR with 24 channels and 5 blocks, and takes its flow from DIS. All trainings start from one trained backbone, and
+# nothing is frozen. The masks come from SAM 2.1 tiny, which has to be downloaded. There are two controls: the backbone alone, trained for
+# the same number of further steps, and SEEM with zeros in place of the masks.
+#
+# The weights that read the masks are initialised to zero (the option `aided`). A short training keeps most of its random initialisation,
+# through which the masks would only add noise. The backbone drifts on long validation clips, so all networks restore six frames at a time,
+# as in training.
 
 corpora:                          # few and large frames, because SAM takes seconds for a frame of any size
   collage_large: {kind: collage, source: data/code/parallax.json, seed: 13, height: 320, width: 320, frames: 6, soft: 0.1, restless: 0.15,

@@ -1,4 +1,11 @@
 # A whole new method in the workspace's own code, with and without DINOv2's features; for two cores
+#
+# Its code is in networks/own_method/, one file per piece. `dvc repro` downloads DINOv2 (facebook/dinov2-small, 88 MB), and trains three
+# seeds with its features and three with zeros in their place.
+#
+# With the features, PSNR was 0.30 dB higher (95 % interval: 0.11 to 0.48 dB), and a frame took 50 ms instead of 3. The study took 4 minutes
+# on two cores of an EPYC. The corpus is synthetic and the network tiny, so this says nothing about DINOv2 in general. In a pilot with 30
+# training clips and one seed, the features were about 0.2 dB worse than zeros.
 
 corpora:
   photos: {kind: collage, source: data/code/parallax.json, seed: 21, height: 192, width: 192, frames: 6, clips: {train: 100, validation: 6, test: 16}}

@@ -173,7 +173,7 @@ def of_params() -> Iterator[str]:
     yield "# params.yaml"
     yield (
         f"The file also has the key `version`, which is {params.VERSION}. "
-        "[Workspaces](../workspaces.md#paramsyaml) has the rules for writing it."
+        "[The ideas](../concepts.md) explains its words."
     )
     yield from Schemas().sections("params.md")
 

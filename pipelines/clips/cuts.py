@@ -2,7 +2,7 @@
 
 A cut is a change between two frames that is much larger than the changes around it and that lasts,
 unlike a flash. Frames are compared by the means of a grid of cells, which motion hardly changes.
-Dissolves, fades and the steps between held frames are no cuts. Accuracy: docs/footage.md.
+Dissolves, fades and the steps between held frames are no cuts. Accuracy: benchmarks/README.md.
 """
 
 from __future__ import annotations

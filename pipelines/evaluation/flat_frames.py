@@ -1,6 +1,10 @@
 """Says how many scored frames have no detail, and whether they change a ranking.
 
 `support/detail.py` recognises such frames, and `score.Scorer` leaves them out.
+
+On a black frame, bicubic scores 100 dB, and a good network that is one level off scores 49, so one
+such frame can decide the mean of a test set. Whether a frame is flat depends only on the ground
+truth, so the same frames are left out for all methods.
 """
 
 from __future__ import annotations

@@ -7,6 +7,12 @@ keeps changing in spite of the resets, the piece is isolated. If that does not h
 
 The runs take place in forks, so they leave no trace. Each process decides for itself, so a result
 does not depend on whether the stage `check` has run. That stage also compares with a fresh process.
+
+On a CPU, isolated code runs in a forked process for each clip or sample, which is slower. Code on a
+GPU cannot be forked, so its class is created anew for each clip. A network is never isolated: it is
+refused if its results depend on earlier clips. Randomness that no seed reaches, such as the clock,
+is always refused. The test is short, so it can miss a library's state that acts only after many
+calls.
 """
 
 from __future__ import annotations

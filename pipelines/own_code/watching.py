@@ -3,6 +3,9 @@
 `interception.py` reports each access to a file. A `Watch` adds those that count (`file_names.py`)
 to the record (`observed.py`). If the file differs from the stage's snapshot, the code gets the
 snapshot's copy. Without a copy the stage fails, before anything that was computed from it is saved.
+
+The snapshot has no copy of data files above 1 MiB, nor of files that compiled code reads. If the
+user undoes an edit of such a file, the stage resumes.
 """
 
 from __future__ import annotations

@@ -28,6 +28,14 @@ class Augmentation(OwnCode):
 
     It gets RGB tensors in [0, 1] on the CPU, and returns tensors of the same shapes. Frames are
     then clamped to [0, 1] and rounded to 8 bits.
+
+    Draw from `random`, `numpy.random` or `torch`, which are seeded for each sample. The code runs
+    in separate processes, so slow Python does not hold up a GPU. Validation and test clips are
+    never augmented.
+
+    A `frame` or `clip` transform gets LR and HR at the same size, so a shift or a rotation moves
+    both by the same distance. It also interpolates both, which blurs them slightly. With
+    `when: before`, LR stays an exact degradation of HR.
     """
 
     takes: Literal["pair", "frame", "clip"] | None = optional()

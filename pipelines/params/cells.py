@@ -1,6 +1,10 @@
 """Selects the work that params.yaml asks for: its cells, and the LR clips and priors they read.
 
 A *cell* is one method on one test pair.
+
+A stage that these rules leave out runs if a command names it, as in
+`dvc repro score@basicvsr_bi-parallax-bd_x4`. It is then listed under `targets` in cells.json, and
+later runs keep it up to date until the user deletes it there.
 """
 
 from __future__ import annotations

@@ -43,6 +43,12 @@ class Claim(Strict):
 
     If the effect's whole confidence interval lies within ±`margin`, in the metric's unit, the
     verdict is *negligible*. `note` is a caveat that the report shows beside the verdict.
+
+    The subject `data` covers the corpus, the degradation, the batch, the size of the samples and
+    pretrained weights. It also covers the augmentation, if anything else differs too. `steps`
+    covers the `iterations`, with those of the initial checkpoints that are trained here. Baselines
+    cannot be sides, because their training is unknown. The metric needs a value for each clip, so
+    it cannot be FID.
     """
 
     model_config = ConfigDict(serialize_by_alias=True)

@@ -26,6 +26,11 @@ class External(Aligned):
 
     With `corpus` or `degradation`, the tool is tested only on that corpus or under that
     degradation. See docs/external.md.
+
+    The program is looked up first in the Python environment that has `vsr`. It gets all environment
+    variables but `PYTHONPATH` and `VIRTUAL_ENV`, and its logs are in `.vsr/logs/<method>/`. It runs
+    again if the program changes, a file that its arguments or scripts name, or a file in its
+    `folder`. Its time is that of one whole run on 30 frames, which includes loading its model.
     """
 
     method: Literal["external"] | None = None

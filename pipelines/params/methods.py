@@ -323,7 +323,12 @@ class Tiles(Strict):
 
 
 class ExistingNetwork(Strict):
-    """An existing `nn.Module` that is used unchanged. It maps RGB in [0, 1] to the same range."""
+    """An existing `nn.Module` that is used unchanged. It maps RGB in [0, 1] to the same range.
+
+    It keeps the weights that its constructor draws. All that a call changes on `self` while
+    restoring is undone when the call returns, and it must not change parameters. Its state dict
+    must hold only tensors.
+    """
 
     model_config = ConfigDict(serialize_by_alias=True)
 
@@ -501,6 +506,9 @@ class Experiment(MethodProfile):
 
     `corpus` and `degradation` may be lists. The network then learns every clip under every
     degradation. Each sample has one degradation, and all are equally likely.
+
+    A corpus is drawn in proportion to its frames, and the degradations must have one scale and one
+    frame rate. `training` replaces keys of the profile's recipe for this experiment alone.
     """
 
     model_config = ConfigDict(serialize_by_alias=True)

@@ -67,6 +67,12 @@ class OwnOptimiser(OwnCode):
     """Any optimiser with PyTorch's interface, such as `torch.optim.SGD`.
 
     It is created as `code(parameter_groups, lr=rate, **options)`.
+
+    One with `train()` and `eval()`, like the schedule-free ones, has its evaluation weights
+    validated and saved, and needs `schedule: constant`. One that uses statistics of all parameters
+    together, like Prodigy, cannot be sharded. One that needs a closure or second derivatives, like
+    L-BFGS, is refused, because a step computes the gradient once. So is one that keeps objects of
+    its own classes in its state, because checkpoints hold only tensors and plain values.
     """
 
     trial = "pipelines.training.preflight.trials:try_optimiser"
@@ -83,6 +89,10 @@ class OwnSchedule(OwnCode):
 
     It is created as `code(optimiser, **options)`, and is stepped once per training step. Unless the
     options set them, `total_steps` is the recipe's `iterations` and `max_lr` is its `rate`.
+
+    `warmup` and the `rate` of each group still multiply the result. A schedule can depend only on
+    the step's number, so `ReduceLROnPlateau` is refused: to stop when the validation stalls, set
+    `patience`. timm's other schedulers count training steps, with either value of `t_in_epochs`.
     """
 
     trial = "pipelines.training.preflight.trials:try_schedule"

@@ -11,7 +11,13 @@ from pipelines.params.own_code import OwnCode
 
 
 class OwnMetric(OwnCode):
-    """A metric that your own function or class computes from RGB tensors in [0, 1], as a number."""
+    """A metric that your own function or class computes from RGB tensors in [0, 1], as a number.
+
+    The values of frames are averaged. The random generators are seeded alike before every call, so
+    a metric that draws patches draws the same ones for every method. A frame whose value is NaN or
+    infinite counts as missing. On a GPU, a module is moved there, but a function has to move its
+    own tensors.
+    """
 
     trial = "pipelines.evaluation.metrics.own_metric:try_metric"
 

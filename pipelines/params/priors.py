@@ -65,6 +65,10 @@ class Sam(Strict):
     generator, or 1, the mask for an unambiguous prompt. `batch` is the number of points per pass of
     the mask decoder. `side` is the side of the square that frames are resized to, by default the
     published 1024; SAM 2 also works on smaller ones, faster.
+
+    The backend `sam` has `sam_vit_b`, `sam_vit_l` and `sam_vit_h`. `sam2` has `sam2.1_hiera_tiny`,
+    and the same with `_small`, `_base_plus` and `_large`. Without downloads, put `config.json` and
+    `model.safetensors` into a folder of that name in `VSR_WEIGHTS`.
     """
 
     backend: Literal["sam", "sam2"]
@@ -108,6 +112,9 @@ class Raft(Strict):
     RAFT computes features at 1/8 resolution, which is too coarse for small frames: upsample them by
     `enlarge`. `updates` is the number of iterations, `batch` the number of frame pairs per pass of
     the network.
+
+    Use `enlarge: 4` for LR frames of about 96×54 pixels, and 2 for frames of 384×216. The
+    correlation volumes take 2 · `batch` · (H · W · `enlarge`² / 64)² · 5.3 bytes.
     """
 
     backend: Literal["raft"]
@@ -126,7 +133,17 @@ class Dis(Strict):
 
 
 class OwnPrior(OwnCode):
-    """A prior that your own function or class computes from LR frames, float32 RGB in [0, 1]."""
+    """A prior that your own function or class computes from LR frames, float32 RGB in [0, 1].
+
+    It returns floating-point or boolean values. float16 and booleans are stored in half the space,
+    and the network always gets float32. Frames are padded by reflection to multiples of `stride`,
+    and crops start at such multiples. The prior is flipped with its frames, but its values do not
+    change. If they are vectors, use the keyword and the channels of one of our kinds, such as
+    `flow`.
+
+    `vsr restore` computes the prior too, if it runs inside the workspace. The prior's time counts
+    in the method's time per frame, but its parameters and operations do not.
+    """
 
     model_config = ConfigDict(serialize_by_alias=True)
 

@@ -72,6 +72,19 @@ class GivenPrior(Strict):
     """A prior that is not computed, but comes with the corpus as its `side` information.
 
     Arrays of another size than the LR frames are resized to them.
+
+    The name under `side` says how the files are read:
+
+    - `depth` is one channel, as it is.
+    - `flow` and `motion` are (dx, dy) in the file's own pixels, with y down. They are scaled when
+      they are resized, and turn with each flip. They do not exist under a degradation that drops
+      frames.
+    - `occlusion` is true above half of a frame's highest value.
+    - `masks` are up to 64 masks, or one image with a label or colour for each. 0 is the background.
+    - `normals` have x right, y down and z forward, and an image's range stands for −1 to 1.
+    - `albedo` has three channels, and an image's range stands for 0 to 1.
+    - Any other name is read as it is, and the network states its shape, as in
+      `priors: {events: {channels: 5}}`.
     """
 
     backend: Literal["given"]

@@ -1,4 +1,4 @@
-"""Removes the work folders and the kept training states that no run can use.
+"""`vsr clean`: deletes unfinished work and checkpoints that no stage can continue.
 
 Run as a module, for `make clean`, it deletes the outputs of all stages instead.
 """

@@ -64,8 +64,8 @@ def next_step() -> str:
         )
     if root == checkout.CODE and not (root / layout.RESULTS).is_dir():
         return (
-            "`make demo` compares a few small methods in minutes; docs/first-hour.md then shows "
-            "how to use your own footage."
+            "`make demo` compares a few small methods in minutes; the guide in docs/index.md then "
+            "shows how to use your own footage."
         )
     return (
         "`vsr repro --dry` lists stale stages, `vsr repro` runs them, `vsr report` shows the "

@@ -1,12 +1,17 @@
-"""Makes a stage run the code that it was keyed with, and be recorded with the code that it ran.
+"""Lets a user edit their code and params while a stage runs, without a wrong result.
 
-1. `refresh_reads` brings the fingerprints up to date with what the user's code is known to read.
-2. `enter` puts the stage on a snapshot of the user's files and params, which its workers get too.
-3. `leave` hands DVC the fingerprints and params as the stage ran them. These fingerprints also have
-   the files that the stage was the first to read.
+The stage runs on a copy of those files from its start, the *snapshot*. dvc.lock then records the
+copy and not the edited files, so the result counts as outdated, and is reused if the edit is
+undone. DVC sees code only through *fingerprints*, which are files that list source files with their
+hashes.
 
-A stage that tests a network has no fingerprint of it, because it depends on the network's training.
-It therefore borrows the fingerprint with which that training was recorded.
+1. `refresh_reads` adds to the fingerprints the data files that the user's code has read in earlier
+   runs.
+2. `enter` takes the snapshot, and makes the stage and its workers read from it.
+3. `leave` tells DVC which code and params the stage really ran, and which further files it read.
+
+A stage that tests a network must run the code that the network was trained with. It depends only on
+the weights, so it looks up the code in dvc.lock's record of that training.
 """
 
 from __future__ import annotations
@@ -63,7 +68,7 @@ _entered: dict[str, _Entered] = {}
 
 
 def refresh_reads(root: Path, paths: Iterable[Path] | None = None) -> None:
-    """Rewrite the fingerprints that differ from today's only in the files that their code reads.
+    """Update the data files in each fingerprint, unless its code has been edited too.
 
     Args:
         paths: the fingerprints to look at; by default all.
@@ -95,7 +100,7 @@ def refresh_users_files(root: Path) -> None:
 
 
 def enter(name: str, root: Path, params_at_start: Mapping[str, File], started: float) -> Stage:
-    """Compute a stage's run key, and run this process from a snapshot that has the key's code.
+    """Identify a stage's run, and make this process read the user's files from a snapshot.
 
     Args:
         name: the stage's name in DVC.
@@ -131,7 +136,7 @@ def enter(name: str, root: Path, params_at_start: Mapping[str, File], started: f
 
 
 def _snapshot_of(own: Mapping[Path, Entries], stage: Stage) -> Snapshot:
-    """Take the snapshot of a stage's fingerprints. Raises if their code is no longer available."""
+    """Copy the user's files that a stage depends on. Raises if they have changed since."""
     root = stage.root
     # Under a user's `dvc repro --single-item`, the stage `code` may have run long ago.
     may_be_kept = settings.REFRESHED.get() == str(root) or dvc_record.has_written_fingerprints()
@@ -147,7 +152,7 @@ def _snapshot_of(own: Mapping[Path, Entries], stage: Stage) -> Snapshot:
 
 
 def _add_borrowed(taken: Snapshot, borrowed: Mapping[Path, Entries], root: Path) -> None:
-    """Add the files of a tested network to a snapshot, or the reason why they are not available."""
+    """Add the code that a tested network was trained with, or the reason why it is gone."""
     for path, entries in borrowed.items():
         found = _find(path, entries, root, may_be_kept=True)
         if found is None and path.parent == fingerprints.NETWORKS:
@@ -239,7 +244,7 @@ def _differences(wanted: Entries, found: Entries) -> list[str]:
 
 
 def _find(path: Path, wanted: Entries, root: Path, may_be_kept: bool) -> Taken | None:
-    """The user's files that give a fingerprint: today's, or those that the stage `code` has kept."""
+    """The user's files as a fingerprint lists them: from the disk, or else from an earlier copy."""
     today = snapshots.take(path, root)
     if today and not _differences(wanted, today.entries):
         return _with_reads(today, wanted, root)
@@ -332,7 +337,7 @@ def _seen_states(stage: Stage) -> dict[str, str]:
 
 
 def _as_run(begun: Entries, today: Entries | None, seen: Mapping[str, str]) -> Entries:
-    """A fingerprint with the files that were first read since the stage `begun` with it."""
+    """Add to a fingerprint the files that the stage was the first to read."""
     if today is None or not _same_but_for_reads(today, begun):
         return begun
     entries = {}

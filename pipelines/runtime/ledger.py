@@ -1,4 +1,4 @@
-"""What the stages of a trial record about their work, for the forecast."""
+"""Records how long each stage of `vsr repro --trial` takes, to forecast the whole run."""
 
 from __future__ import annotations
 

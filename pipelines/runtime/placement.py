@@ -1,4 +1,8 @@
-"""Decides whether a stage works on Ray, or in its own process if that beats Ray's startup time."""
+"""Decides whether a stage works on Ray, or in its own process if that beats Ray's startup time.
+
+Trainings, SAM, RAFT and all work on a GPU or a cluster use Ray. Other work does so unless it is
+estimated below `VSR_SMALL_SECONDS` on one core. Both ways give the same bytes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Does for a stage that makes a clip store all but the computing: reuse, place, resume and verify."""
+"""Runs a stage that turns clips into clips. The stage itself only says how to compute one.
+
+This module reuses finished clips, spreads the others over the workers, resumes after an
+interruption, and checks that the inputs have not changed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Says whether a finished training has failed, and names the likely cause."""
+"""Says whether a finished training has failed, and names the likely cause.
+
+A training has failed if it validates worse than bicubic or than its initial weights, by more than a
+margin. A perceptual loss gives up PSNR on purpose, so the margins depend on the recipe. It has also
+failed if its moving average lags behind the last weights, or if its learning rate never moved.
+Without validation clips it is judged on test clips, and the warning then gives no figure.
+"""
 
 from __future__ import annotations
 

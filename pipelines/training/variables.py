@@ -3,6 +3,11 @@
 A flag, a counter or a running mean that is no buffer is missing from PyTorch's state dict. So a
 checkpoint also holds every variable that the training has changed, as plain data. Where a training
 must still differ from a plain loop, a warning names the variables.
+
+That covers numbers, texts, tensors, arrays, random generators, and lists and dicts of these. A
+resumed training creates an iterator anew, and so any object that was created after `__init__`. With
+several workers or micro-batches, a step counts once, but a statistic sees only a part of the batch.
+A checkpoint of release 0.9 or earlier holds no variables.
 """
 
 from __future__ import annotations

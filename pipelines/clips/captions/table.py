@@ -1,4 +1,8 @@
-"""Reads a table of captions, such as `OpenVid-1M.csv`, as a script or a spreadsheet has saved it."""
+"""Reads a table of captions, such as `OpenVid-1M.csv`, as a script or a spreadsheet has saved it.
+
+The table is CSV with a header, separated by commas, semicolons, tabs or bars. A cell of the column
+of clips has the clip's name or path, with or without the suffix. Rows for other clips are ignored.
+"""
 
 from __future__ import annotations
 

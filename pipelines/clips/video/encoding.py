@@ -55,7 +55,7 @@ _YUV420 = ("yuv420p", "yuv420p10le")
 _X264 = {"preset": "faster", "refs": 1, "partitions": "i8x8", "subq": 2, "trellis": 0, "threads": 4}
 """x264 options that halve the work of the preset.
 
-At so low a rate factor, they hardly change size or quality (docs/footage.md).
+At so low a rate factor, they hardly change size or quality (benchmarks/README.md).
 """
 
 CODECS: dict[str, Codec] = {

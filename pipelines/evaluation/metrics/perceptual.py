@@ -3,6 +3,11 @@
 All three compare features of networks trained on ImageNet. The calibration weights of LPIPS and
 DISTS come with torchmetrics, the backbones from `pipelines.weights`, which only uses files on this
 machine. The classes of torchmetrics are not used, because they download the backbones.
+
+DISTS is computed at full resolution. FID resizes frames to 299×299 without antialiasing, as its
+authors' code does, so it differs from "clean" FID. The calibration weights of LPIPS (BSD-2-Clause)
+and DISTS (MIT) are the authors'. With VGG-16, DISTS gives its authors' 0.3347 on their example, and
+LPIPS is within 1e-7 of the package `lpips` on ten crops of Vid4.
 """
 
 from __future__ import annotations

@@ -13,6 +13,10 @@ RAFT-small, the same but faster `…_dis`             dense inverse search; need
 
 The value of a pair of neighbouring frames belongs to the later frame. The first frame of a clip has
 no value.
+
+The warping error takes its flow, and which pixels stay visible, from the ground truth. STAR's paper
+states neither the flow, the mask nor the norm, so its values are not exactly comparable. TecoGAN's
+code for tOF skips two frames at each end of a clip, as the protocol `vid4_duf` does.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""Statistics on results: paired differences over clips, and the spread over seeds."""
+"""Statistics on results: paired differences over clips, and the spread over seeds.
+
+The interval over both combines two paired t intervals. One is over the clips, after averaging the
+seeds, and the other is over the seeds, after averaging the clips. Their half widths are added in
+quadrature. On simulated scores, it contains the true effect in 95 % of studies if one source of
+variation dominates, and more often otherwise (`tests/pipelines/report/test_claims.py`).
+"""
 
 from __future__ import annotations
 

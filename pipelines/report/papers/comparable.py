@@ -1,4 +1,21 @@
-"""Decides whether a measured value is comparable with published figures, and says why not."""
+"""Decides whether a measured value is comparable with published figures, and says why not.
+
+A figure is comparable only if all of this holds:
+
+- Network. It is the published network, with pretrained weights or trained by the profile
+  `published` (`vimeo` on Vimeo-90K). Neither its flow network nor its feature extractor began with
+  random weights.
+- Training set. It is `reds` for REDS4 and compressed video, and otherwise `vimeo90k`, under the
+  tested degradation. Networks for any scale are compared under BI at every scale.
+- Masks. A guided network saw masks by `sam_vit_h` with 8 × 8 points.
+- Clips. Exactly the clips and frames of the public test set were scored, and the corpus has its
+  name: `reds4` or `reds`, `vid4`, `udm10`, `vimeo90k` or `vimeo90k_t`.
+- Protocol. It scores all frames (the centre one for Vimeo-90K) on the figure's channel, and crops
+  no border. Clips are mirrored only on Vimeo-90K, as in the papers.
+- Degradation. It is BI, `bd_x4`, or `crf15_x4`, `crf25_x4` or `crf35_x4`, although the paper states
+  neither their resampling nor their preset. Blind and real-world degradations are never comparable,
+  because the papers' random draws are not published. Neither is rendered footage.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Keeps a stage's processes from running our own code in another state than the stage's key has.
+"""Fails a stage if this project's own source is edited while it runs.
 
-In a checkout, this project's files can be edited while a stage runs. A process has imported most of
-them before it learns of the stage, so no snapshot can serve them. Each process compares them instead:
-those that it has imported when it joins the stage, and the others when it imports them.
+That can happen only in a checkout. A process has imported most of these files before it knows its
+stage, so it cannot read them from a copy, as it does with a user's files. Instead, each process
+checks that a module still has the hash that it had when the stage started.
 """
 
 from __future__ import annotations

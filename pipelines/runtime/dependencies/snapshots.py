@@ -1,7 +1,7 @@
-"""Takes the snapshot of the user's files behind a fingerprint, and keeps it for later stages.
+"""Copies the user's files that a stage depends on, so that an edit cannot disturb it.
 
-The stage `code` keeps a snapshot for each fingerprint that has a user's files. A stage that starts
-after an edit, but in the same command, can then still run the code of its key.
+The stage `code` makes these copies, or *snapshots*, when a command starts. If the user then edits a
+file, the later stages of that command still run the code from before the edit.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Lists the user's files that go into a fingerprint while it is computed, for its snapshot."""
+"""Collects which of the user's files a stage depends on, so that they can be copied."""
 
 from __future__ import annotations
 

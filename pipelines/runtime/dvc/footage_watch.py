@@ -1,6 +1,7 @@
-"""Keeps a stage from storing other footage than that of the checksum on which it depends.
+"""Fails a stage if the user changes the footage while it is being read.
 
-DVC compares only the checksum file (`sources.py`), which is written before the stage starts.
+DVC compares only a checksum of the footage (`sources.py`), which is written before the stage
+starts. It would otherwise record the new frames as those of the old footage.
 """
 
 from __future__ import annotations

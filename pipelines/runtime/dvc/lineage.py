@@ -1,13 +1,14 @@
-"""The identity of a stage: its params and the hashes of its dependencies, as DVC sees them.
+"""Tells a running stage its params and inputs, and notices if they change meanwhile.
 
-The run key (`graph/key.py`) names the work folder, the Ray Train run and the MLflow run, so an
-interrupted stage resumes its own work and never that of another version. A training also finds
-checkpoints by the key of its work, which fewer edits change: see `reuse/usable_checkpoints.py`.
+From these it computes the *run key* (`graph/key.py`), a hash that names the stage's work folder and
+its runs in Ray Train and MLflow. An interrupted stage therefore resumes its own work, and never
+work that was begun with other settings. A training can also take over other checkpoints: see
+`reuse/usable_checkpoints.py`.
 
-A stage records its inputs when it starts and checks them twice: before it publishes its outputs
-(`verify`), and as its last step (`verify_outputs`, which deletes them on a mismatch). DVC makes no
-such check: it hashes the dependencies after the command has ended and writes those hashes to
-dvc.lock. A user's code and params may change, if the stage runs from a snapshot (`keyed_code.py`).
+DVC hashes a stage's inputs only after the stage has ended, so it would record a changed input as
+the one that was used. The stage therefore compares its inputs itself: before it writes its outputs
+(`verify`), and as its last step (`verify_outputs`, which deletes them if an input has changed). The
+user's code and params may change, because the stage reads a copy of them (`keyed_code.py`).
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Makes DVC run the stage `report` for causes that cannot be among its dependencies.
+"""Makes `dvc repro` write the report again when DVC would see no reason to.
 
-There are three such causes. A result can become outdated, or current again, while its bytes stay
-the same. The votes can change, and DVC cannot depend on the folder `votes`, because it need not
-exist. And MLflow, which the stage updates, can lag behind: its store may be new or have lost runs,
-and its aliases are out of date after a change of branch, a merge or `dvc exp apply`.
+That is needed in three cases. An edit can outdate a result, or make it current again, while its
+file stays the same. Viewers' votes can arrive, and DVC cannot watch the folder `votes`, because it
+need not exist. And MLflow, which the stage `report` updates, can be behind: its database may be new
+or have lost runs, or its aliases may be wrong after a change of branch, a merge or `dvc exp apply`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Gives a running stage the work that earlier runs have done under the same keys.
+"""Gives a running stage the clips, weights and scores that it need not compute again.
 
-DVC runs a stage whenever any of its dependencies differs, even a name or a clip that the stage
-never opens. The stage then takes all that has an unchanged key from DVC's cache. Nothing is reused
-under `dvc repro --force`, and the forced run supersedes the runs that it would have reused.
+DVC runs a stage whenever any of its inputs differs, even if the user has only renamed an entry or
+added one clip. The stage then takes from DVC's cache all work whose key is unchanged.
+`dvc repro --force` reuses nothing, and its results replace the earlier ones in every later reuse.
 """
 
 from __future__ import annotations

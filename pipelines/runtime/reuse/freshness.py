@@ -1,6 +1,7 @@
-"""Loads a workspace's results, and marks those whose key is not today's as outdated.
+"""Loads a workspace's results, and marks those that an edit has outdated.
 
-No frames or weights are needed, so a clone with only dvc.lock and the results comes to a verdict.
+This needs no frames and no weights, so it also works in a clone that has only dvc.lock and the
+results.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Finds the finished runs that have a key, or that have made some of its clips."""
+"""Finds earlier runs that have done the same work, or that have made some of the same clips."""
 
 from __future__ import annotations
 

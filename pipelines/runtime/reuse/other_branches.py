@@ -1,7 +1,7 @@
-"""Tells whether a git branch other than the checked-out files could use a training's checkpoint.
+"""Keeps `vsr clean` from deleting a checkpoint that another git branch could continue.
 
-The key of a training cannot be computed without checking its branch out. So only the recipes are
-compared, which keeps some checkpoints in vain, and none too few.
+Only checking that branch out would tell for certain. So only the recipes are compared, which may
+keep a checkpoint needlessly, but never deletes one that is needed.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Gives a running training the steps that another run has done, and keeps its own final state.
+"""Lets a training continue after a harmless edit, or when the user raises its `iterations`.
 
-The trainer resumes from the checkpoint in the stage's work folder. That folder is named by the run
-key, which changes with any edit. So this module copies a checkpoint there, if `usable_checkpoints.py` finds
-one for the training's key.
+A training resumes from the checkpoint in its work folder, but every edit gives it a new folder. So
+this module copies a fitting checkpoint there, if `usable_checkpoints.py` finds one. It also keeps
+the final state of a finished training, so that it can be made longer.
 """
 
 from __future__ import annotations

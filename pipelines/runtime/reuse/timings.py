@@ -1,8 +1,8 @@
-"""Lets `measure` stages share a timing, such as those of one network's seeds.
+"""Times a network only once on each machine, if several experiments have the same layers.
 
-A timing's key differs from its stage's in two ways. It has only the shapes of weights and frames,
-because their values cost no time. And it has the machine, which dvc.lock does not record. So the
-timings are noted in `.vsr/timings/`; without that folder, each stage measures for itself.
+The seeds of one training are such a case: their weights differ, but that costs no time. dvc.lock
+does not record the machine, so the timings are kept in `.vsr/timings/`. Without that folder, each
+stage `measure` times its own network.
 """
 
 from __future__ import annotations

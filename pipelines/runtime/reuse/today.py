@@ -1,8 +1,9 @@
-"""Works out today's key of any stage, and compares it with that of the stage's last run.
+"""Says whether each stage's result is outdated, and why, without running anything.
 
-Nothing is run. A stage's inputs are the outputs of earlier stages, so those are predicted first:
-work that has a finished run keeps that run's content, and new work gets a placeholder that equals
-nothing else.
+It computes the key that the stage would have with the present params, code and footage, called
+*today's key*, and compares it with the key of the stage's last run. A stage's inputs are the
+outputs of earlier stages, so those are predicted first. Work that is finished will give its earlier
+output. New work gets a made-up hash, which matches no finished work.
 """
 
 from __future__ import annotations

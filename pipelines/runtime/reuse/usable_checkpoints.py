@@ -1,8 +1,8 @@
-"""Finds the checkpoints from which a training can go on, by its key.
+"""Finds the checkpoints from which a training can continue.
 
 A checkpoint is in the work folder of an interrupted training, or in `KEPT` if its training has
-finished and can be made longer. A `Label` beside it says which training it belongs to. That
-training may have had another run key, another name or fewer `iterations`.
+finished. A small file beside it, the `Label`, says which training wrote it. That training may have
+had another name or fewer `iterations`, as long as its steps were the same.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Connects the keys to a real workspace: to its params and code, dvc.lock and DVC's cache."""
+"""Reads what the reuse of work is decided by: the params, the code, dvc.lock and DVC's cache."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
-"""Makes DVC record a stage with the code and params that it ran.
+"""Makes dvc.lock record the code and params that a stage ran, even if they were edited since.
 
-DVC hashes a stage's dependencies after its command has ended. An edit in between would label the
-outputs with code that never ran. So a stage hands over what it ran in a file (`hand_over`), and the
-patched DVC writes that to dvc.lock and to its run cache. Without the patch, a stage fails if its
-code or params were edited.
+DVC hashes a stage's inputs after the stage has ended. After an edit in between, it would record
+code that never ran. So the stage writes what it ran into a file (`hand_over`), and the patched DVC
+copies that to dvc.lock and to its run cache. Without the patch, such an edit fails the stage.
 """
 
 from __future__ import annotations

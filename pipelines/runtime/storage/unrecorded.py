@@ -1,16 +1,19 @@
-"""Keeps the outputs of a stage that has ended, until DVC has recorded them.
+"""Saves a finished stage from running again if DVC is stopped before it records the outputs.
 
-After a stage's process has ended, DVC puts the outputs into its cache and writes dvc.lock. If a
-full disk or a signal stops it, the next `dvc repro` deletes the outputs and runs the stage again.
-So the work folder outlives the stage:
+After a stage has ended, DVC puts its outputs into the cache and writes dvc.lock. If a full disk or
+a signal stops DVC there, the next `dvc repro` deletes the outputs and runs the stage again. To
+prevent that loss, the stage's work folder is kept until DVC has finished:
 
-1. `keep` writes a receipt with the outputs' hashes into the work folder.
-2. `settle` runs before and after DVC. It deletes the folders whose receipt DVC has recorded, and
-   gives each of the others hard links to its outputs.
+1. `keep` writes the hashes of the outputs into the work folder. That file is the *receipt*.
+2. `settle` runs before and after DVC. It deletes a work folder if dvc.lock has its outputs, and
+   otherwise makes hard links to them in it.
 3. If DVC runs the stage again, `restore` puts the outputs back, and nothing is computed.
 
 `keep` makes no links itself, because DVC replaces an output that has a second link: by a fresh
 copy, or by a link to its cache, which would then share any damage.
+
+If a run of `dvc repro --force` was not recorded, the user must repeat it with `--force`. It is then
+only recorded, whereas DVC would otherwise go back to the result before it.
 """
 
 from __future__ import annotations

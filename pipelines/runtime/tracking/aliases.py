@@ -2,6 +2,10 @@
 
 The first branch that sets `best-<suite>` owns it, which a tag of the registered model records.
 Every other branch gets `best-<suite>-<branch>`. Names of suites have no `-`, so these cannot clash.
+
+A renamed branch keeps its alias. That of a deleted branch passes to the default branch, when that
+next reports from a clone that knew the deleted one. To move an alias by hand, edit the model's tag
+`vsr.owner.best-<suite>`, and run `dvc repro --force --single-item report` on the new branch.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Records in a run's tags which git branches use it.
+"""Shows each git branch only its own runs in MLflow.
 
-Branches share a run if they did the same work. Each adds its own tag `vsr.branch.<branch>`, whose
-value lists the suites that show the run on that branch. `vsr.suite` lists those of all branches. A
-run is superseded once the last branch has left it.
+Branches share a run if they did the same work. Each adds a tag `vsr.branch.<branch>`, whose value
+lists the suites that show the run on that branch. `vsr.suite` lists those of all branches. When no
+branch uses a run any more, it is tagged `vsr.superseded`, and the user may delete it.
 
 The functions here compute changes of tags, which `Run.tag` applies.
 """

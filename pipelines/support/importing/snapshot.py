@@ -4,7 +4,7 @@ A snapshot holds the bytes of each file under the file's own path. Python's load
 bytes instead of what is on the disk. `__file__`, relative paths, tracebacks and breakpoints are
 therefore the same as without a snapshot, however the code imports a module.
 
-`runtime/dependencies/keyed_code.py` takes the snapshot, and each process of the stage calls `use`.
+`runtime/keyed_code.py` takes the snapshot, and each process of the stage calls `use`.
 `own_code/watching.py` serves or compares the data files. Outside stages, the functions of this
 module read the disk.
 """

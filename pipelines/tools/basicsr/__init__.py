@@ -13,4 +13,10 @@ Read `translation.py` first. It calls the other files in this order:
 - `draft.py` names the entries, and adds them to the workspace's files.
 
 `printout.py` writes what the command prints. The manual is docs/basicsr.md.
+
+An exact import still gives other weights than BasicSR. BasicSR visits its samples in shuffled
+epochs, and vsr draws each one independently. At a frame interval of n, `REDSRecurrentDataset` never
+draws a clip's last n - 1 frames, and vsr does. vsr's moving average copies the statistics of batch
+normalisation, and BasicSR's does not. The option files of traiNNer-redux have another format, and
+are refused.
 """

@@ -1,4 +1,8 @@
-"""Recommends a method for a clip: the best one on the tested degradation nearest to the clip's."""
+"""Recommends a method for a clip: the best one on the tested degradation nearest to the clip's.
+
+A distance of 1 means twice the blur or noise, or half the bit rate. From 0.5 on, such a
+recommendation does worse than always using the same method, so none is given.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,11 @@
 """Turns diagnoses into a degradation recipe and adds it to a workspace.
 
 The rest of params.yaml and recipes/degradations.yaml is left untouched.
+
+One clip gives fixed values, and several clips give ranges. The recipe blurs before it downscales,
+so its sigma is the clip's times the scale. It compresses with the clip's codec if that is among our
+steps, and otherwise with x264 at the equivalent CRF. Noise below one level, sharpening and
+interlacing are left out.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""`vsr export`: writes the clips of a store as ordinary files, and says which ones it wrote."""
+"""`vsr export`: writes the clips of a store as ordinary files, and says which ones it wrote.
+
+Each clip gets a folder. Frame 0 is `00000000.png` there, its flow `flow_forward/00000000.flo`, its
+occlusion `occlusion_forward/00000000.png`, and its masks `masks/00000000/00.png` and so on, the
+largest first. Other priors are NPY files. A corpus can read these files again as its `side`, and a
+network then gets the same values.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Divides clips into the longest passes and the largest tiles that fit into memory."""
+"""Divides clips into the longest passes and the largest tiles that fit into memory.
+
+Overlaps are computed twice. Tiles of side s with an overlap of o take (s / (s - 2o))² times as long
+as whole frames. Passes of n frames with an overlap of k take at most n / (n - 2k) times as long as
+one pass.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +39,7 @@ It is the length of the REDS clips, on which recurrent networks are tested.
 FRAME_BYTES, PASS_BYTES = 2_000, 25_000
 """Bytes per LR pixel that a pass needs for each of its frames, and once.
 
-The figures are those of BasicVSR++, the largest recurrent network (docs/performance.md).
+The figures are those of BasicVSR++, the largest recurrent network (benchmarks/README.md).
 """
 
 TILES = (1024, 512, 256, 128)

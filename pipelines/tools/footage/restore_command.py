@@ -3,6 +3,17 @@
 `cli/restore.py` parses the options, and this module calls `inputs`, `journal`, `estimate` and
 `outputs`. The last takes frames from `restorer`, which runs `pipelines.restoring` on the passes and
 tiles of `pieces`. With `--cluster`, `cluster` sends them to `pipelines.runtime.ray.ordered`.
+
+What a user can rely on:
+
+- Audio is copied if the container can hold it, and otherwise converted to AAC. With `--from` or
+  `--to` it is encoded again, and subtitles and chapters are left out.
+- Further video tracks, closed captions, and the metadata of HDR10+ and Dolby Vision are left out.
+- A source with more than 8 bits gives 10 bits, or 16 in FFV1 and PNG. Networks with priors take
+  only 8.
+- Only `prores` and `ffv1` can store transparency.
+- A resumed video has the same bytes as an uninterrupted one. A video that is made from a folder of
+  frames cannot resume. Other weights, options or sources start from the beginning.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Writes the workspace of `vsr tune`: corpus, degradation, baselines and one experiment."""
+"""Writes the workspace of `vsr tune`: corpus, degradation, baselines and one experiment.
+
+Compression hides noise, so a compressed clip's degradation gets more noise than was found. It gets
+less blur than was found, because that estimate includes the scene's own softness, and because
+sharpening too much costs more than sharpening too little.
+"""
 
 from __future__ import annotations
 

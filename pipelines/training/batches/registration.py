@@ -4,6 +4,9 @@ Most degradations centre an LR pixel on its block of HR pixels. A flip of both c
 blur samples at the first pixel of each block instead, 1.5 HR pixels off centre at scale 4, and a
 plain flip moves that to the last pixel. A network then gets targets that are 3 pixels apart for the
 same input. `crops.PairCrops` avoids that by moving the HR crop.
+
+The shift of built-in steps is known. That of supplied pairs and of a user's steps is measured. If
+whole pixels cannot restore it, as for a shift of 0.3, that flip is left out.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ the private operators of its compiler.
 
 from __future__ import annotations
 
+import itertools
+
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
@@ -18,6 +20,9 @@ MIN_PRODUCTS = 2**21
 
 MAX_ROWS = 512
 """Of a call by `matmul`. oneDNN cannot write into a tensor, so its result is held twice."""
+
+MIN_KEYS, QUERIES = 1024, 128
+"""oneDNN attends to at least so many keys, with so many queries at a time."""
 
 
 def matmul(left: Tensor, right: Tensor) -> Tensor:
@@ -35,28 +40,39 @@ def linear(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
     """Return `F.linear(x, weight, bias)`, up to rounding."""
     if not _has_onednn(x, weight):
         return F.linear(x, weight, bias)
-    out: Tensor = torch.ops.mkldnn._linear_pointwise(x, weight, bias, "none", [], "")
+    return _apply(x, weight, bias)
+
+
+def attention(queries: Tensor, keys: Tensor, values: Tensor, bias: Tensor | None) -> Tensor:
+    """Return `F.scaled_dot_product_attention` of (N, heads, L, C) each, up to rounding."""
+    if bias is not None or keys.shape[2] < MIN_KEYS or not _has_onednn(queries, keys, values):
+        return F.scaled_dot_product_attention(queries, keys, values, bias)
+    out = torch.empty_like(queries)
+    scale = queries.shape[3] ** -0.5
+    for head in itertools.product(*map(range, queries.shape[:2])):
+        to_logits, to_values = _packed(keys[head] * scale), _packed(values[head].T)
+        for target, part in zip(
+            out[head].split(QUERIES), queries[head].split(QUERIES), strict=True
+        ):
+            target.copy_(_apply(_apply(part, to_logits).softmax(1), to_values))
     return out
 
 
 class Linear(nn.Linear):
     """A linear layer that also keeps its weights in oneDNN's order, so they must not change."""
 
-    _packed: Tensor | None = None
+    _weights: Tensor | None = None
 
     def forward(self, x: Tensor, gelu: bool = False, skip: Tensor | None = None) -> Tensor:
         """Apply the layer, then either GELU or add `skip`, which has the shape of the result."""
         if not _has_onednn(x, self.weight):
             out = super().forward(x)
             return F.gelu(out) if gelu else out if skip is None else out.add_(skip)
-        operators = torch.ops.mkldnn
-        if self._packed is None:
-            self._packed = operators._reorder_linear_weight(self.weight.detach())
+        if self._weights is None:
+            self._weights = _packed(self.weight.detach())
         if skip is None:
-            last = ("gelu", [], "none") if gelu else ("none", [], "")
-            out = operators._linear_pointwise(x, self._packed, self.bias, *last)
-        else:
-            out = operators._linear_pointwise.binary(x, skip, self._packed, self.bias, "add")
+            return _apply(x, self._weights, self.bias, gelu)
+        out = torch.ops.mkldnn._linear_pointwise.binary(x, skip, self._weights, self.bias, "add")
         return out
 
 
@@ -70,3 +86,14 @@ def use_onednn(network: nn.Module) -> None:
 def _has_onednn(*tensors: Tensor) -> bool:
     # `inferring` is false under releases of PyTorch whose private parts are unknown.
     return inferring(*tensors) and torch.backends.mkldnn.is_available()  # type: ignore[no-untyped-call]
+
+
+def _packed(weight: Tensor) -> Tensor:
+    packed: Tensor = torch.ops.mkldnn._reorder_linear_weight(weight.contiguous())
+    return packed
+
+
+def _apply(x: Tensor, weight: Tensor, bias: Tensor | None = None, gelu: bool = False) -> Tensor:
+    last = ("gelu", [], "none") if gelu else ("none", [], "")
+    out: Tensor = torch.ops.mkldnn._linear_pointwise(x, weight, bias, *last)
+    return out

@@ -65,7 +65,11 @@ def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tens
     Returns:
         (2 P, 2, H, W): the flow from each frame to the next, then the flows back.
     """
-    features, context = network.feature_encoder(frames), network.context_encoder(frames)
+    parts = frames.split(1 if frames.is_cpu else len(frames))  # one frame stays in a CPU's cache
+    features, context = (
+        torch.cat([encoder(part) for part in parts])
+        for encoder in (network.feature_encoder, network.context_encoder)
+    )
     correlation = Correlation(
         _of_pairs(features),
         torch.cat([features[1:], features[:-1]]),

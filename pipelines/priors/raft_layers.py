@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from pipelines.priors.products import matmul
+from pipelines.priors.products import linear, matmul
 
 
 class Correlation:
@@ -68,9 +68,13 @@ class Correlation:
 class Mixing(nn.Conv2d):
     """A 1x1 convolution that reads the result of `Correlation.around` without reordering it."""
 
+    bias: Tensor
+
     def forward(self, x: Tensor) -> Tensor:
         count, _, height, width = x.shape
-        pixels = F.linear(x.transpose(0, 1).flatten(1).T, self.weight.flatten(1), self.bias)
+        # oneDNN reads only its second factor transposed.
+        planes = linear(self.weight.flatten(1), x.transpose(0, 1).flatten(1).T)
+        pixels = planes.T.contiguous().add_(self.bias)
         return pixels.view(count, height, width, -1).permute(0, 3, 1, 2)
 
 
@@ -103,7 +107,9 @@ class SplitGRU(nn.Module):
         """Return the next hidden state. `context` is the result of `of_context`."""
         gates, candidate = self.of_motion(motion).add_(context).split(2 * self._hidden, dim=1)
         update, reset = self.of_hidden(hidden).add_(gates).sigmoid_().chunk(2, dim=1)
-        return hidden.lerp(self.of_reset(reset * hidden).add_(candidate).tanh_(), update)
+        candidate = self.of_reset(reset * hidden).add_(candidate)
+        # tanh, which a CPU computes five times as fast like this
+        return hidden.lerp(candidate.mul_(2).sigmoid_().mul_(2).sub_(1), update)
 
 
 def _convolution(weight: Tensor) -> nn.Conv2d:

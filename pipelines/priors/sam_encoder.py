@@ -14,10 +14,9 @@ import math
 from typing import Any
 
 import torch
-import torch.nn.functional as F
 from torch import Tensor
 
-from pipelines.priors.products import linear
+from pipelines.priors import products
 
 BAND_PIXELS = 1024
 """A CPU takes the fewest rows of windows that have this many pixels."""
@@ -65,7 +64,7 @@ class Encoder:
         weight, bias = conv.weight.flatten(1), conv.bias
         if mixing is not None:
             weight, bias = mixing @ weight, mixing @ bias
-        level = linear(stages[index], weight, bias)
+        level = products.linear(stages[index], weight, bias)
         if index in self._neck.fpn_top_down_levels and index + 1 < len(stages):
             coarser = self._level(stages, index + 1, mixing)
             level += coarser.repeat_interleave(2, dim=1).repeat_interleave(2, dim=2)
@@ -140,7 +139,7 @@ def _attend_within(
         each.unflatten(2, (attention.num_attention_heads, -1)).transpose(1, 2)
         for each in (queries, keys, values)
     )
-    mixed = F.scaled_dot_product_attention(queries, keys, values, log_weights).transpose(1, 2)
+    mixed = products.attention(queries, keys, values, log_weights).transpose(1, 2)
     in_rows = mixed.reshape(count * rows, columns, tall, wide, channels).transpose(1, 2)
     return in_rows.reshape(count, rows * tall, columns * wide, channels)
 

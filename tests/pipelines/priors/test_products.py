@@ -29,3 +29,12 @@ def test_a_linear_layer_applies_gelu_or_adds(gradients: bool) -> None:
         found = layer(x), layer(x, gelu=True), layer(x, skip=skip)
     for ours, expected in zip(found, (exact, F.gelu(exact), exact + skip), strict=True):
         torch.testing.assert_close(ours.double(), expected, atol=1e-5, rtol=0)
+
+
+def test_attention_to_many_keys() -> None:
+    queries = torch.randn(2, products.QUERIES + 3, 2, 8).transpose(1, 2)
+    keys, values = torch.randn(2, products.MIN_KEYS, 2, 2, 8).transpose(1, 3).unbind(2)
+    with torch.inference_mode():
+        found = products.attention(queries, keys, values, None)
+    exact = F.scaled_dot_product_attention(queries.double(), keys.double(), values.double())
+    torch.testing.assert_close(found.double(), exact, atol=1e-5, rtol=0)

@@ -59,6 +59,9 @@ def _is_wrong(
         from pipelines.tools.migration import misread_videos  # it imports OpenCV
 
         corpus = loaded.corpora[stage.key]
+        # This comes first, because it needs no footage, which may be unreadable here.
+        if stage.kind == "given" and _is_misaligned(output, corpus):
+            return True
         if misread_videos.has_other_videos(corpus, stage.kind, root):
             return True
         if stage.kind == "split":
@@ -67,8 +70,6 @@ def _is_wrong(
         if misread_videos.has_other_colours(folder, corpus, stage.kind, root):
             return True
         if stage.kind == "ingest" and _is_refused_today(folder, corpus, root):
-            return True
-        if stage.kind == "given" and _is_misaligned(folder, corpus):
             return True
         return _was_misread(folder, corpus, stage.kind, root)
     if stage.kind == "masks":

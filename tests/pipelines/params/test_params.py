@@ -111,11 +111,12 @@ def test_schedules_of_the_authors() -> None:
 
 def test_published_recipes_are_in_single_precision() -> None:
     """Schedules as in the papers, with Adam(0.9, 0.99). STAR's has half precision and AdamW, and
-    our own network and the short recipes of the claims have no paper.
+    our own network and the short recipes of claims and comparisons have no paper.
     """
+    short = "claims", "compared"
     for method, profiles in params.load(SHIPPED).methods.items():
         for profile, entry in profiles.items():
-            ours = "lite" in method or profile == "small_muon" or profile.startswith("claims")
+            ours = "lite" in method or profile == "small_muon" or profile.startswith(short)
             if entry.training is not None and method != "star" and not ours:
                 adam = entry.training.optimiser
                 assert entry.training.precision in ("float32", "torch_default")

@@ -54,6 +54,7 @@ def edit(tree):
     for takes in ("clip", "image"):
         tree["methods"][f"of_{takes}"] = {"only": {"network": network | {"takes": takes}}}
     tree["baselines"]["shows"] = {"method": "of_clip", "profile": "only", "prior": "means"}
+    tree["degradations"] = tree["tests"]["degradations"] = ["bi_x4", "bi_x2"]
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -158,5 +159,5 @@ def test_check_compares_it_with_the_network(loaded, change, message):
 def test_it_is_computed_where_a_method_reads_it(loaded):
     stores = select(loaded).stores
     assert {name: split for name, split in stores.items() if name.startswith("prior@")} == {
-        "prior@means-parallax-bi_x4": "test"
+        "prior@means-parallax-bi_x2": "test"  # the network has no score at another scale
     }

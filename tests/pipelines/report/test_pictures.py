@@ -261,7 +261,7 @@ def test_families_differ_in_one_number() -> None:
     ]
     assert {
         name: family for name, family in of.items() if name not in ("CRF", "scale", "window")
-    } == {}
+    } == {"blur, standard deviation in pixels": ["bd08_x4", "bd_x4", "bd24_x4"]}
 
 
 @pytest.mark.slow

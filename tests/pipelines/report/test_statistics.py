@@ -243,7 +243,8 @@ def test_an_experiment_is_trained_with_its_own_seed(
     monkeypatch.setattr(stage, "train", lambda *arguments: calls.append(arguments))
     stage.run(job(f"train@{name}", tmp_path, params))
     ((_, _, build, schedule, _, record, *_),) = calls
-    assert schedule.seed == build.args[2].seed == record["params"]["training.seed"] == seed
+    ((_, recipe),) = build.args[0]
+    assert schedule.seed == recipe.seed == record["params"]["training.seed"] == seed
     assert schedule.iterations == record["params"]["training.iterations"]
 
 

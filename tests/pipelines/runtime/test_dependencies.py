@@ -412,7 +412,11 @@ def schemas(kind: type[BaseModel] = Strict) -> Iterator[type[BaseModel]]:
         yield from schemas(child)
 
 
-@pytest.mark.parametrize("schema", sorted(set(schemas()), key=lambda schema: schema.__name__))
+# DVC sees what a comparison expands to, defaults included, in cells.json.
+AS_WRITTEN = {schema for schema in schemas() if ".comparisons." not in schema.__module__}
+
+
+@pytest.mark.parametrize("schema", sorted(AS_WRITTEN, key=lambda schema: schema.__name__))
 def test_defaults_of_params_mean_absent(schema: type[BaseModel]) -> None:
     optional = {
         name: field for name, field in schema.model_fields.items() if not field.is_required()

@@ -23,6 +23,8 @@ NAMES = (
     "pipeline.scaling",
     "pipeline.cores",
     "pipeline.own_inputs",
+    "pipeline.commands",
+    "pipeline.mask_workers",
     "film",
     "flows",
     "convolution",

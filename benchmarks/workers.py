@@ -39,7 +39,7 @@ def main() -> dict[str, float]:
         jobs = {f"copy{index}": recipes.ClipJob(hr.path, "clip") for index in range(CLIPS)}
         seconds: dict[str, list[float]] = {name: [] for name in RECIPES}
         for workers, cores in (1, 1), (1, 2), (2, 2):
-            with _limit_cores(cores), patch.dict(os.environ, VSR_WORKERS=str(workers)), connect():
+            with limit_cores(cores), patch.dict(os.environ, VSR_WORKERS=str(workers)), connect():
                 for name, recipe in RECIPES.items():
                     start = time.perf_counter()
                     made, work = (
@@ -63,7 +63,7 @@ def main() -> dict[str, float]:
 
 
 @contextmanager
-def _limit_cores(count: int) -> Iterator[None]:
+def limit_cores(count: int) -> Iterator[None]:
     """Confine this thread, and the threads and processes that it starts, to some cores."""
     before = os.sched_getaffinity(0)
     os.sched_setaffinity(0, sorted(before)[:count])

@@ -13,6 +13,9 @@ from torch import Tensor
 from models.common.resize import resize_columns, resize_rows
 from pipelines.degradations.entries import reduced_size
 
+EXACT_IN_FLOAT32 = (2, 4)
+"""Scales whose weights are multiples of 1/4096, so that one pass over 8-bit levels needs 22 bits."""
+
 
 def bicubic(clip: Tensor, scale: tuple[float, float]) -> Tensor:
     """Downscale a clip by antialiased bicubic interpolation, like MATLAB's `imresize`.
@@ -37,8 +40,8 @@ def bicubic(clip: Tensor, scale: tuple[float, float]) -> Tensor:
     lines = clip[..., :rows, :columns].permute(0, 2, 3, 1).reshape(frames, rows, columns * channels)
     # Take the scale from the two sizes, as `imresize` does. A nominal scale such as 3.5 would shift
     # LR against HR by up to half a pixel at the bottom and right edges.
-    reduced = resize_rows(lines, height / rows, dtype, height)
-    planes = (
-        reduced.view(frames, height, columns, channels).permute(0, 3, 1, 2).reshape(-1, columns)
-    )
+    is_exact = clip.dtype == torch.uint8 and clip.is_cpu and rows / height in EXACT_IN_FLOAT32
+    reduced = resize_rows(lines, height / rows, torch.float32 if is_exact else dtype, height)
+    pixels = reduced.view(frames, height, columns, channels).permute(0, 3, 1, 2)
+    planes = pixels.to(dtype, memory_format=torch.contiguous_format).reshape(-1, columns)
     return resize_columns(planes, width / columns, width).view(frames, channels, height, width)

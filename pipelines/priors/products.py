@@ -85,7 +85,7 @@ def use_onednn(network: nn.Module) -> None:
 
 def _has_onednn(*tensors: Tensor) -> bool:
     # `inferring` is false under releases of PyTorch whose private parts are unknown.
-    return inferring(*tensors) and torch.backends.mkldnn.is_available()  # type: ignore[no-untyped-call]
+    return inferring(*tensors) and torch.backends.mkldnn.is_available()
 
 
 def _packed(weight: Tensor) -> Tensor:

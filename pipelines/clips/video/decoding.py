@@ -11,12 +11,14 @@ from fractions import Fraction
 from pathlib import Path
 
 import av
+import cv2
 import ffmpeg
 import numpy as np
 from av.filter import Graph
+from av.video.reformatter import VideoReformatter
 
 from pipelines.clips.video.colour_tags import RARE_MATRICES, UNREADABLE_MATRICES, USUAL_MATRICES
-from pipelines.clips.video.fields import Fields, can_be_judged, detect
+from pipelines.clips.video.fields import Fields, can_be_judged, detect, planes_of
 from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format, raw_input
 from pipelines.clips.video.probing import HD, VideoInfo, probe
 from pipelines.clips.video.process import SINGLE_THREAD, Converter, arguments_of, damaged
@@ -26,6 +28,13 @@ from pipelines.support.errors import VSRError, unknown
 
 _CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "vp3"})
 """Codecs whose chroma samples are centred between pixels, if no tag says otherwise."""
+
+_BY_PLANES = frozenset({"yuv420p", "yuv422p", "yuv444p", "yuvj420p", "yuvj422p", "yuvj444p"})
+_MIN_ROWS = 32
+"""ffmpeg converts these formats to planes of RGB five times as fast as to packed pixels.
+
+The bytes are the same, except in frames of so few rows that it shortens its filter.
+"""
 
 GIVEN_MATRICES = {"bt601": "smpte170m", "bt709": "bt709", "bt2020": "bt2020nc"}
 GIVEN_RANGES = {"limited": "tv", "full": "pc"}
@@ -101,8 +110,9 @@ def usual_siting(codec: str) -> str:
 def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:
     """Yield the stored, unrotated luma of each frame, (H, W) uint8. Arguments as in `decode`."""
     with VideoReader(path, info.raw) as file:
+        reformatter = VideoReformatter()  # a frame's own would prepare ffmpeg's scaler every time
         for frame in _displayed_frames(file, info, kept):
-            yield frame.to_ndarray(format="gray")
+            yield reformatter.reformat(frame, format="gray").to_ndarray()
 
 
 def fields_of(path: Path, info: VideoInfo, kept: range | None = None) -> Fields | None:
@@ -235,7 +245,11 @@ class _RgbConverter:
         if kind != self._kind:
             self._kind, self._graph = kind, self._build(frame)
         self._graph.push(frame)
-        return np.asarray(self._graph.pull().to_ndarray())
+        converted = self._graph.vpull()
+        if converted.format.name == self._pixels:
+            return np.asarray(converted.to_ndarray())
+        green, blue, red = planes_of(converted)
+        return np.asarray(cv2.merge([red, green, blue]))
 
     def _build(self, frame: av.VideoFrame) -> Graph:
         graph = Graph()
@@ -257,10 +271,12 @@ class _RgbConverter:
             "out_range": "pc",
             "flags": SWSCALE,
         }
+        by_planes = frame.format.name in _BY_PLANES and frame.height >= _MIN_ROWS
+        pixels = "gbrp" if by_planes and self._pixels == "rgb24" else self._pixels
         last = source
         for name, arguments in (
             ("scale", options),
-            ("format", {"pix_fmts": self._pixels}),
+            ("format", {"pix_fmts": pixels}),
             ("buffersink", {}),
         ):
             node = graph.add(name, **arguments)

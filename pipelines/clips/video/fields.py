@@ -14,6 +14,7 @@ from fractions import Fraction
 from typing import Literal
 
 import av
+import cv2
 import numpy as np
 from av.filter import Graph
 
@@ -115,16 +116,17 @@ class Fields:
                 frame.shape[0],
                 "yuv444p" if frame.dtype == np.uint8 else "yuv444p16le",
             )
-            for plane, channel in zip(_planes(yuv), (1, 0, 2), strict=True):
+            for plane, channel in zip(planes_of(yuv), (1, 0, 2), strict=True):
                 plane[:] = frame[..., channel]
             return yuv
 
         for yuv in self.undone(map(planar, frames)):
-            green, red, blue = _planes(yuv)
+            green, red, blue = planes_of(yuv)
             yield np.dstack([red, green, blue])
 
 
-def _planes(frame: av.VideoFrame) -> list[np.ndarray]:
+def planes_of(frame: av.VideoFrame) -> list[np.ndarray]:
+    """Views (H, W) of the planes of a frame whose colours are not subsampled."""
     kind = np.uint8 if frame.format.components[0].bits == 8 else np.uint16
     return [
         np.frombuffer(memoryview(plane), kind).reshape(frame.height, -1)[:, : frame.width]
@@ -195,7 +197,7 @@ def compare(previous: Woven, frame: Woven) -> tuple[float, ...]:
         (frame.around, previous.between),
         (previous.around, frame.between),
     ]
-    return tuple(float(np.abs(one - other).sum()) / one.size for one, other in pairs)
+    return tuple(cv2.norm(one, other, cv2.NORM_L1) / one.size for one, other in pairs)
 
 
 def judge(compared: np.ndarray, otherwise: Fields | None) -> Fields | None:

@@ -19,6 +19,10 @@ SIGMA = 1.5
 """Standard deviation of that window, pixels."""
 EXPONENTS = (0.0448, 0.2856, 0.3001, 0.2363, 0.1333)
 """Weights of the scales of MS-SSIM, from fine to coarse."""
+STRIP = 96
+"""Rows of windows that are compared at a time, so that they stay in the processor's cache."""
+
+_KERNEL = cv2.getGaussianKernel(WINDOW, SIGMA, cv2.CV_32F)
 
 
 def ssim(restored: np.ndarray, truth: np.ndarray) -> float:
@@ -28,8 +32,7 @@ def ssim(restored: np.ndarray, truth: np.ndarray) -> float:
     IEEE TIP 13(4), 2004, eq. (13), with a Gaussian window of 11x11 pixels and sigma 1.5, K1 = 0.01
     and K2 = 0.03 as there.
     """
-    luminance, contrast_structure = _similarity(restored, truth)
-    return float(np.mean(luminance * contrast_structure))
+    return _mean_similarity(restored, truth)
 
 
 def ms_ssim(restored: np.ndarray, truth: np.ndarray) -> float:
@@ -46,32 +49,57 @@ def ms_ssim(restored: np.ndarray, truth: np.ndarray) -> float:
     """
     value = 1.0
     for scale, exponent in enumerate(EXPONENTS, start=1):
-        luminance, contrast_structure = _similarity(restored, truth)
-        term = contrast_structure if scale < len(EXPONENTS) else luminance * contrast_structure
-        value *= max(0.0, float(np.mean(term))) ** exponent
+        term = _mean_similarity(restored, truth, luminance=scale == len(EXPONENTS))
+        value *= max(0.0, term) ** exponent
         restored, truth = _halve(restored), _halve(truth)
     return value
 
 
-def _similarity(restored: np.ndarray, truth: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-    """Return SSIM's luminance map, and the product of its contrast and structure maps.
+def _mean_similarity(restored: np.ndarray, truth: np.ndarray, luminance: bool = True) -> float:
+    """Return the mean product of SSIM's maps of contrast, structure and, if asked for, luminance."""
+    loss, count = 0.0, 0
+    for top in range(0, len(truth) - WINDOW + 1, STRIP):
+        rows = slice(top, top + STRIP + WINDOW - 1)
+        lost = _dissimilarity(restored[rows], truth[rows], luminance)
+        loss, count = loss + float(lost.sum()), count + lost.size
+    return 1 - loss / count
+
+
+def _dissimilarity(restored: np.ndarray, truth: np.ndarray, luminance: bool) -> np.ndarray:
+    """Return 1 minus the map that `_mean_similarity` averages.
+
+    With the sum s and the difference d of the frames, luminance is 1 - 2 μd² / (μs² + μd² + 2 C1),
+    and contrast times structure is 1 - 2 σd² / (σs² + σd² + 2 C2). In this form float32 suffices:
+    what it loses of the large σs² counts only as much as the frames differ.
 
     Source: Wang et al., 2004, eqs. (6), (9), (10).
     """
     c1, c2 = (0.01 * PEAK) ** 2, (0.03 * PEAK) ** 2
-    mean_x, mean_y = _blur(restored), _blur(truth)
-    square, product = mean_x**2 + mean_y**2, mean_x * mean_y
-    # Only the sum of both variances is needed, so one blur of the sum of squares is enough.
-    variances = _blur(restored**2 + truth**2) - square
-    covariance = _blur(restored * truth) - product
-    return (2 * product + c1) / (square + c1), (2 * covariance + c2) / (variances + c2)
+    square_s, variance_s = _moments(restored + truth)
+    square_d, variance_d = _moments(restored - truth)
+    lost = _twice_the_share(variance_d, variance_s, 2 * c2)
+    if luminance:
+        lost += _twice_the_share(square_d, square_s, 2 * c1) * (1 - lost)
+    return lost
 
 
-def _blur(frame: np.ndarray) -> np.ndarray:
-    """Mean under the Gaussian window, at all positions where the window lies inside the frame."""
-    kernel = cv2.getGaussianKernel(WINDOW, SIGMA, cv2.CV_64F)
+def _twice_the_share(part: np.ndarray, rest: np.ndarray, constant: float) -> np.ndarray:
+    """Return 2 part / (part + rest + constant)."""
+    return np.asarray(part / cv2.addWeighted(part, 0.5, rest, 0.5, constant / 2))
+
+
+def _moments(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Return the squared mean and the variance in float32, for all windows inside the frame."""
     margin = WINDOW // 2
-    return cv2.sepFilter2D(frame, cv2.CV_64F, kernel, kernel)[margin:-margin, margin:-margin]
+    inside = np.s_[margin:-margin, margin:-margin]
+    # Values near 0 lose fewer digits of their variance.
+    centre = float(frame[::margin, ::margin].mean())
+    centred = frame.astype(np.float32)
+    centred -= centre
+    mean, square = (
+        cv2.sepFilter2D(each, -1, _KERNEL, _KERNEL)[inside] for each in (centred, centred**2)
+    )
+    return (mean + centre) ** 2, square - mean**2
 
 
 def _halve(frame: np.ndarray) -> np.ndarray:

@@ -26,7 +26,7 @@ from pipelines.clips import video
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.readers import list_clips
 from pipelines.clips.store import ClipAttributes
-from pipelines.clips.video import process
+from pipelines.clips.video import decoding, process
 from pipelines.clips.video.encoding import UNTAGGED
 from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
@@ -318,6 +318,29 @@ TO_YCBCR = np.array(
     ]
 )
 """BT.601, for a full range."""
+
+
+@pytest.mark.parametrize("pixels", sorted(decoding._BY_PLANES))
+def test_converting_by_planes_keeps_every_byte(
+    monkeypatch: pytest.MonkeyPatch, pixels: str
+) -> None:
+    """Stored clips were converted straight to packed pixels. Noise also leaves the RGB cube."""
+    generator = np.random.default_rng(0)
+    sizes = [(16, 8), (1, decoding._MIN_ROWS), (67, 33), (130, 72)]
+    cases = list(itertools.product(sizes, ("bt709", "smpte170m"), ("left", "center"), ("tv", "pc")))
+    frames = [av.VideoFrame(*size, pixels) for size, *_ in cases]
+    for plane in itertools.chain.from_iterable(frame.planes for frame in frames):
+        plane.update(generator.bytes(plane.buffer_size))
+
+    def converted() -> list[bytes]:
+        return [
+            decoding._RgbConverter(matrix, siting, "rgb24", levels)(frame).tobytes()
+            for frame, (_, matrix, siting, levels) in zip(frames, cases, strict=True)
+        ]
+
+    found = converted()
+    monkeypatch.setattr(decoding, "_BY_PLANES", frozenset())
+    assert found == converted()
 
 
 @pytest.mark.parametrize(("codec", "offset"), [("ffv1", 0.0), ("mjpeg", 0.5)])

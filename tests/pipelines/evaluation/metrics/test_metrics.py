@@ -137,7 +137,7 @@ def test_ms_ssim_by_its_definition(
         for frame in noisy(seed, height, width, amount)
     ]
     assert metrics.ms_ssim(*(frame.squeeze() for frame in pair)) == pytest.approx(
-        slow_ms_ssim(*pair), abs=1e-9
+        slow_ms_ssim(*pair), abs=1e-6
     )
 
 

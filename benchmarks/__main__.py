@@ -19,6 +19,7 @@ NAMES = (
     "pool",
     "stages",
     "pipeline.overhead",
+    "pipeline.idle",
     "pipeline.idle_plan",
     "pipeline.scaling",
     "pipeline.cores",

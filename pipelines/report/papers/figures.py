@@ -56,8 +56,9 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
         )
         for figure in printed
     ]
-    checkpoint = weights.published(result.weights) if result.weights else None
     key = test_set(result.corpus)
+    # Looking up weights imports PyTorch, and only published test sets have figures.
+    checkpoint = weights.published(result.weights) if result.weights and key else None
     scored = protocols.get(protocol)
     value = (
         checkpoint.reported.get(f"{key}/{result.degradation}", {}).get(metric)

@@ -34,7 +34,7 @@ from pipelines.params import Suite
 from pipelines.restoring.external import checksums
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, dvc_lock, sources, workspace_lock
+from pipelines.runtime.dvc import cells_file, dvc_lock, lockfile, sources, workspace_lock
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
 from pipelines.runtime.hooks import report_state
 from pipelines.runtime.resources import OWN_CLUSTER
@@ -134,11 +134,10 @@ def repro(
         lock = -1
         if not dry:
             lock = stack.enter_context(workspace_lock.hold(root, " ".join(["vsr repro", *targets])))
-            # The fork server starts up while DVC reads the stages.
             if os.environ.get("RAY_ADDRESS") and not forked_python():
                 stack.enter_context(with_items(os.environ, {settings.SEND_CODE.name: "1"}))
-            stack.enter_context(forked_workers())
-            preload(STAGE_MODULES)
+            if not (root / lockfile.LOCK).exists():  # it can start up while DVC reads the stages
+                _start_fork_server(stack)
             unrecorded.settle(root)
             integrity.discard_edited_links(root)
         loaded = _refresh(root, targets)
@@ -147,6 +146,8 @@ def repro(
         graph, todo, finished, reported, has_remote, missing, outputs = _select_stages(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
+        if not dry and (todo or reported):  # its imports take longer than a run with nothing to do
+            _start_fork_server(stack)
         # With an unknown version of DVC, each stage is only pulled when its turn comes. It is then
         # unknown which stages will run, and so need their weights.
         todo_is_final = not pull or remote.usable()
@@ -243,6 +244,12 @@ def repro(
         if failed:
             unrecorded.announce(root, began)
     return not failed
+
+
+def _start_fork_server(stack: ExitStack) -> None:
+    """Run the fork server until `stack` is closed, unless it is running."""
+    stack.enter_context(forked_workers())
+    preload(STAGE_MODULES)
 
 
 def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:

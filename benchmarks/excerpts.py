@@ -103,28 +103,35 @@ def accuracy(videos: Sequence[Path], films: int, seed: int) -> None:
 
 @dataclass(frozen=True)
 class Usage:
-    """A command's seconds, and the peak resident bytes of its own process and of all it started."""
+    """A command's `seconds`, and the `cpu` seconds of it and of all the processes that it started.
+
+    `own` is the peak of resident bytes in its own process, and `total` that in all.
+    """
 
     seconds: float
+    cpu: float
     own: int
     total: int
 
     def __str__(self) -> str:
-        return f"{self.seconds:.1f} s, {self.own / 1e6:.0f} MB, with Ray {self.total / 1e6:.0f} MB"
+        memory = f"{self.own / 1e6:.0f} MB, with its children {self.total / 1e6:.0f} MB"
+        return f"{self.seconds:.1f} s, {self.cpu:.1f} s of CPU, {memory}"
 
 
 def _run(command: Sequence[str], folder: Path) -> Usage:
     own, total, start = 0, 0, time.perf_counter()
+    cpu: dict[int, float] = {}
     with psutil.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
         while True:
             with suppress(psutil.Error):
                 family = [process, *process.children(recursive=True)]
                 sizes = [each.memory_info().rss for each in family]
                 own, total = max(own, sizes[0]), max(total, sum(sizes))
+                cpu |= {each.pid: sum(each.cpu_times()[:2]) for each in family}
             with suppress(psutil.TimeoutExpired):
                 if process.wait(0.25):
                     raise subprocess.CalledProcessError(process.returncode, command)
-                return Usage(time.perf_counter() - start, own, total)
+                return Usage(time.perf_counter() - start, sum(cpu.values()), own, total)
 
 
 def _split(film: Path, folder: Path) -> Usage:
@@ -147,14 +154,15 @@ def cost(film: Path, runs: int) -> None:
         for run in range(runs):
             decoding = _run([*ffmpeg, "-an", "-f", "null", "-"], folder)
             whole = _split(film, folder / str(run))
-            print(f"ffmpeg: {decoding.seconds:.1f} s; split: {whole}", flush=True)
-            ratios.append(whole.seconds / decoding.seconds)
+            print(f"ffmpeg: {decoding}\nsplit: {whole}", flush=True)
+            ratios.append((whole.seconds / decoding.seconds, whole.cpu / decoding.cpu))
         frames = video.probe(film, by_packets=True).frames
         shorter = folder / f"tenth{film.suffix}"
         _run([*ffmpeg, "-frames:v", str(frames // 10), "-c", "copy", str(shorter)], folder)
         tenth = _split(shorter, folder / "tenth")
     print(f"a tenth of the film: {tenth}")
-    print(f"time over ffmpeg's: {statistics.median(ratios):.2f}")
+    wall, cpu = map(statistics.median, zip(*ratios, strict=True))
+    print(f"time over ffmpeg's: {wall:.2f}, in CPU time {cpu:.2f}")
     print(
         f"memory over a tenth's: {whole.own / tenth.own:.2f}, with Ray {whole.total / tenth.total:.2f}"
     )

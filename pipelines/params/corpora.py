@@ -183,7 +183,7 @@ class Excerpts(Strict):
     """The least shorter side of an excerpt. By default, footage is downscaled for its quality to no
     less than half of `height`, or 128 without it, and a video under 96 pixels is left out unless
     `height` or all videos are small too."""
-    min_sharpness: float = _threshold(0.39)
+    min_sharpness: float = _threshold(0.45)
     """The least amplitude of fine detail over that of the edges. Sharp footage has 0.5 or more,
     and under 0.35 once it is upscaled by 2. With 0, nothing is soft."""
     max_noise: float = _threshold(4)

@@ -31,9 +31,9 @@ _RIM = 4
 _RINGING = 8
 """Compression spreads the picture's edge over up to so many lines of a bar."""
 _STRAIGHT = 0.4
-"""The least share of a bar that borders on the picture, if there is a margin opposite it."""
+"""The least share of a bar that borders on the picture, if the margin opposite is as thick."""
 _STRAIGHT_ALONE = 0.9
-"""The same for a bar without one, which could be a night sky above a roof."""
+"""The same for any other bar, which could be a night sky above a roof."""
 _OPPOSITE = [1, 0, 3, 2]
 
 
@@ -86,19 +86,37 @@ def _margin(lines: np.ndarray) -> tuple[int, float]:
     return start, float(shares[start : start + 3].max() - before)
 
 
-def of_shot(samples: np.ndarray, usual: Sequence[int] = (0, 0, 0, 0)) -> tuple[int, ...]:
-    """The lines of a shot's bars at the top, bottom, left and right, given its frames' `MARGINS`.
+def of_shots(shots: Sequence[np.ndarray]) -> np.ndarray:
+    """The lines of each shot's bars at the top, bottom, left and right, (shots, 4).
 
-    The `usual` bars of its video count too if the shot is dark there, as their edge may not show.
+    A shot is given as the `MARGINS` of its frames. Where it is dark, the edge of a bar may not
+    show, so it gets the bars of the other shots, if more of these have them than lack them.
     """
+    least = np.array([each["lines"].min(0) for each in shots], int).reshape(-1, 4)
+    shared = least.min(0, initial=np.iinfo(int).max)
+    shown = np.array([_shown(each, shared) for each in shots], int).reshape(-1, 4)
+    weights = np.array([len(each) for each in shots], int)
+    for own, margin in zip(shown.T, least.T, strict=True):
+        if own.any():
+            usual = np.bincount(own[own > 0], weights[own > 0]).argmax()
+            has_room = margin + _RIM >= usual
+            if weights[(own > 0) & (np.abs(own - usual) <= _RIM)].sum() > weights[~has_room].sum():
+                own[has_room & (own == 0)] = usual
+    return shown
+
+
+def _shown(samples: np.ndarray, shared: np.ndarray) -> np.ndarray:
+    """The lines of the bars that one shot shows, given the margins `shared` by all of its video."""
     lines = samples["lines"].astype(int)
     least = lines.min(0)
     edge = np.where(lines <= least + _RIM, samples["edge"], 0).max(0)
-    opposite = least[_OPPOSITE]
-    is_bar = edge >= np.where(4 * opposite >= least, _STRAIGHT, _STRAIGHT_ALONE)
-    mirrored = np.where(is_bar[_OPPOSITE] & (least + _RIM >= opposite), opposite, 0)
-    hidden = np.where(least + _RIM >= usual, usual, 0)
-    return tuple(np.where(is_bar, least, np.maximum(mirrored, hidden)).tolist())
+    is_centred = np.abs(least - least[_OPPOSITE]) <= _RINGING
+    is_bar = is_centred & (edge >= _STRAIGHT)
+    # The frame of a door or a screen is straight too, but it is on one side and in some shots.
+    is_straight = edge >= _STRAIGHT_ALONE
+    is_bar |= is_straight & (is_straight[_OPPOSITE] | (least <= shared + _RINGING))
+    opposite = np.where(is_bar, least, 0)[_OPPOSITE]
+    return np.where(is_bar, least, np.where(least + _RIM >= opposite, opposite, 0))
 
 
 def inside(bars: Sequence[int] | np.ndarray, size: tuple[int, int]) -> Picture:

@@ -24,8 +24,12 @@ _STEP = 2**-0.25
 _STEADY = 5
 _SCATTER = 1.15
 """A sample's measures move by up to this factor towards the median of the `_STEADY` around it."""
-_MARGIN = 1.2
+_MARGIN = 1.05
 """An excerpt that is downscaled for its quality gets this much more than `min_sharpness`."""
+_FEW_EDGES = 192
+_LENIENT = 0.85
+"""Up to a side of `_FEW_EDGES`, sharpness varies much with the subject. So such a picture stays as it
+is with this share of `min_sharpness`."""
 
 
 @dataclass(frozen=True)
@@ -115,6 +119,7 @@ def sizes(measured: np.ndarray, own: int, settings: Excerpts, least: Limits) -> 
         sides.append(max(least.downscaled, 4 * int(sides[-1] * _STEP / 4)))
     measures = np.stack([quality.at_scale(measured, side / own) for side in sides], axis=1)
     sharpness, noise, blockiness = measures.transpose(2, 0, 1)
-    needed = settings.min_sharpness * np.where(np.array(sides) < full, _MARGIN, 1)
+    at_full = _LENIENT if own <= _FEW_EDGES else 1
+    needed = settings.min_sharpness * np.where(np.array(sides) < full, _MARGIN, at_full)
     fails = [sharpness < needed, noise > settings.max_noise, blockiness > settings.max_blockiness]
     return Sizes(sides, measures, np.stack(fails, axis=-1) & (own >= _JUDGED))

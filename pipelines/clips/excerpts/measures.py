@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import chain, islice
 from typing import Any
 
 import cv2
@@ -75,14 +76,14 @@ class Seen:
         size: its (height, width).
         thumbnail: (HEIGHT, WIDTH, 3) RGB.
         columns: (height, COLUMNS) of its luma; None if interlacing is not looked for.
-        luma: returns all of its luma, (height, width).
+        luma: all of its luma, (height, width), if it is a sample.
     """
 
     stamp: int
     size: tuple[int, int]
     thumbnail: np.ndarray
     columns: np.ndarray | None
-    luma: Callable[[], np.ndarray]
+    luma: np.ndarray | None
 
 
 @dataclass(frozen=True)
@@ -95,8 +96,8 @@ class _Waiting:
     woven: fields.Woven | None
 
 
-def measure(frames: Iterable[Seen], first: int) -> Iterator[tuple[object, ...]]:
-    """Yield a row of `MEASURES` for each of the consecutive frames from the number `first` on.
+def measure(frames: Iterable[Seen]) -> Iterator[tuple[object, ...]]:
+    """Yield a row of `MEASURES` for each of some consecutive frames.
 
     Rows are yielded `AHEAD` frames late, because they compare a frame with later ones.
     """
@@ -114,8 +115,10 @@ def measure(frames: Iterable[Seen], first: int) -> Iterator[tuple[object, ...]]:
         waiting.popleft()
         return tuple(row.get(name, 0) for name in MEASURES.names or ())
 
-    for number, frame in enumerate(frames, first):
-        latest = _measure_alone(frame, number % SAMPLING == 0)
+    # Taking turns with the decoder at every frame would empty the processor's caches.
+    unread = iter(frames)
+    for frame in chain.from_iterable(iter(lambda: list(islice(unread, 2 * AHEAD)), [])):
+        latest = _measure_alone(frame)
         if waiting:
             waiting[-1].row.update(_change(waiting[-1], latest))
         waiting.append(latest)
@@ -125,7 +128,7 @@ def measure(frames: Iterable[Seen], first: int) -> Iterator[tuple[object, ...]]:
         yield finish_first()
 
 
-def _measure_alone(frame: Seen, is_sample: bool) -> _Waiting:
+def _measure_alone(frame: Seen) -> _Waiting:
     luma = cv2.cvtColor(frame.thumbnail, cv2.COLOR_RGB2GRAY)
     half = cv2.resize(luma, (WIDTH // 2, HEIGHT // 2), interpolation=cv2.INTER_AREA)
     half = half.astype(np.float32)
@@ -137,11 +140,10 @@ def _measure_alone(frame: Seen, is_sample: bool) -> _Waiting:
         "detail": _detail(half),
         "likeness": 1,
         "motion": np.inf,
-        "is_sample": is_sample,
+        "is_sample": frame.luma is not None,
     }
     row["descriptor"], row["contrast"] = _describe_picture(luma, half)
-    if is_sample:
-        whole = frame.luma()
+    if (whole := frame.luma) is not None:
         row["margins"] = margins = bars.margins(whole)
         row["quality"] = quality.measure(bars.inside(margins["lines"], frame.size).of(whole))
     woven = None if frame.columns is None else fields.Woven(frame.columns)

@@ -39,6 +39,8 @@ _BLOCK = 8
 """The side of a codec's blocks, in pixels."""
 _BLOCK_STEP = 6
 """A larger step between two pixels is the picture's own edge, and counts only as this much."""
+_FAINT = 2
+"""Added to the usual step, because blocks that differ by under a level do not show in a plain sky."""
 
 
 def measure(luma: np.ndarray) -> np.ndarray:
@@ -130,4 +132,4 @@ def _blockiness(lines: np.ndarray, block: int) -> float:
     # The median, because a straight edge of the picture raises one step of all lines.
     by_place = np.median(steps[: count * block].reshape(count, block), axis=0)
     others = np.sort(by_place)[: block // 2].mean()
-    return float((by_place.max() - others) / (others + 0.5))
+    return float((by_place.max() - others) / (others + _FAINT))

@@ -167,7 +167,7 @@ class _Crop:
 
     def __call__(self, frame: np.ndarray) -> np.ndarray:
         if not self._is_known:
-            lines = bars.of_shot(bars.margins(to_uint8(frame[..., 1]))[None])
+            (lines,) = bars.of_shots([bars.margins(to_uint8(frame[..., 1]))[None]])
             self._picture, self._is_known = bars.inside(lines, frame.shape[:2]), True
         picture = self._picture.of(frame) if self._picture else frame
         self.has_cropped = picture.shape != frame.shape

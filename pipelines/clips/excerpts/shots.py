@@ -5,7 +5,6 @@ An *image* is a frame with the copies that follow it; see `timing`.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum
@@ -61,6 +60,8 @@ _POP = 4.0
 _MIN_POP = 24.0
 """A part of the image has a cut, as where a caption appears, if a cell changes by so many 8-bit
 levels, and `_POP` times as much as any does in the frames around."""
+_QUIET = 0.025
+"""Next to frozen frames, a step is no motion under this share of `min_motion`."""
 _SPARE = 4
 """A run needs this many frames more than an excerpt to keep doubtful ones."""
 _NEAR = cuts.CONTEXT * cuts.MAX_HOLD + 1
@@ -135,7 +136,7 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
     scalars = survey.scalars
     is_flat = scalars["contrast"] < settings.min_contrast
     is_copy = timing.copies(scalars["step"], scalars["peak"], settings.min_motion)
-    is_frozen = _frozen((scalars["motion"] < settings.min_motion) & ~survey.damaged, is_copy)
+    is_frozen = _frozen(survey, is_copy, settings.min_motion)
     is_copy &= ~is_frozen & ~survey.damaged
     begins = _begins_shot(survey, np.flatnonzero(~is_copy), is_flat)
     shot = np.cumsum(begins, dtype=np.int32)
@@ -178,11 +179,16 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
     return shots
 
 
-def _frozen(stays: np.ndarray, is_copy: np.ndarray) -> np.ndarray:
-    """Whether each frame is frozen, given whether its image `stays` for `AHEAD` more frames."""
-    is_frozen = np.zeros(len(stays), bool)
-    for start, stop in timing.runs(stays):
+def _frozen(survey: Survey, is_copy: np.ndarray, min_motion: float) -> np.ndarray:
+    """Whether each frame is in a still image, given whether it is a copy of the one before."""
+    scalars = survey.scalars
+    is_frozen = np.zeros(survey.frames, bool)
+    for start, stop in timing.runs((scalars["motion"] < min_motion) & ~survey.damaged):
         is_frozen[start : stop + AHEAD] = True
+    # A still image goes on while only a caption fades on it, or a codec refines it.
+    is_quiet = (scalars["step"] < _QUIET * min_motion) & (scalars["peak"] < min_motion)
+    for start, stop in timing.runs(is_quiet & ~survey.damaged):
+        is_frozen[start:stop] |= is_frozen[start:stop].any()
     for start, stop in timing.runs(is_copy):
         if stop - start >= cuts.MAX_HOLD:
             is_frozen[start - 1 : stop] = True
@@ -228,10 +234,8 @@ def _pictures(
             samples_of[run] = sampled[start:stop]
         else:
             shots.labels[run.start : run.stop] = Label.SHORT
-    found = Counter(bars.of_shot(scalars["margins"][each]) for each in samples_of.values())
-    usual = max(filter(any, found), key=found.__getitem__, default=(0, 0, 0, 0))
-    for run, samples in samples_of.items():
-        lines = bars.of_shot(scalars["margins"][samples], usual)
+    found = bars.of_shots([scalars["margins"][each] for each in samples_of.values()])
+    for (run, samples), lines in zip(samples_of.items(), found, strict=True):
         yield run, samples, bars.inside(lines, scalars["size"][samples[0]].tolist())
 
 

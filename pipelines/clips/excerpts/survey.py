@@ -10,24 +10,34 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 from fractions import Fraction
-from functools import lru_cache, partial
+from functools import lru_cache
 from itertools import accumulate, takewhile
 from pathlib import Path
 
 import av
 import cv2
 import numpy as np
-from av.video.reformatter import VideoReformatter
+from av.video.reformatter import ColorRange, VideoReformatter
 
 from pipelines.clips import video
 from pipelines.clips.corpora.source_clips import Frames, Video
-from pipelines.clips.excerpts.measures import AHEAD, COLUMNS, HEIGHT, MEASURES, WIDTH, Seen, measure
+from pipelines.clips.excerpts.measures import (
+    AHEAD,
+    COLUMNS,
+    HEIGHT,
+    MEASURES,
+    SAMPLING,
+    WIDTH,
+    Seen,
+    measure,
+)
 from pipelines.clips.video.seeking import Stretch, open_at, stretches
 from pipelines.support.errors import VSRError
 
 PIECE = 500
 """The least frames in a piece of a long video. Opening the file costs as much as a few frames."""
 
+_TO_FULL_RANGE = np.interp(np.arange(256), [16, 235], [0, 255]).round().astype(np.uint8)
 _SCALARS = [name for name in MEASURES.names or () if name not in ("cells", "descriptor")]
 
 
@@ -138,13 +148,13 @@ def _measure_images(location: Frames, stretch: Stretch, first: int) -> Piece:
     assert stretch.start is not None and stretch.end is not None
     part = replace(location, names=location.names[stretch.start : stretch.end + AHEAD])
 
-    def seen(rgb: np.ndarray) -> Seen:
+    def seen(number: int, rgb: np.ndarray) -> Seen:
         thumbnail = cv2.resize(rgb, (WIDTH, HEIGHT), interpolation=cv2.INTER_NEAREST_EXACT)
-        luma = partial(cv2.cvtColor, rgb, cv2.COLOR_RGB2GRAY)
+        luma = None if number % SAMPLING else cv2.cvtColor(rgb, cv2.COLOR_RGB2GRAY)
         return Seen(0, (rgb.shape[0], rgb.shape[1]), thumbnail, None, luma)
 
-    frames = (seen(frame["rgb"]) for frame in part.read())
-    return Piece(np.fromiter(measure(frames, first), MEASURES, stretch.frames))
+    frames = (seen(number, frame["rgb"]) for number, frame in enumerate(part.read(), first))
+    return Piece(np.fromiter(measure(frames), MEASURES, stretch.frames))
 
 
 def _measure_video(path: Path, stretch: Stretch, first: int) -> Piece:
@@ -152,18 +162,22 @@ def _measure_video(path: Path, stretch: Stretch, first: int) -> Piece:
 
     def seen() -> Generator[Seen, None, None]:
         with open_at(path, stretch.start, rough=True) as (_, frames):
-            for frame in frames:
+            beyond = 0
+            for number, frame in enumerate(frames, first):
                 height, width = frame.height, frame.width
                 thumbnail = to_thumbnail(frame, HEIGHT, WIDTH)
                 columns = to_columns(frame, height, COLUMNS)
-                luma = partial(to_luma, frame, height, width)
+                luma = None if number % SAMPLING else to_luma(frame, height, width)
                 yield Seen(frame.pts or 0, (height, width), thumbnail, columns, luma)
+                beyond += stretch.end is not None and (frame.pts or 0) >= stretch.end
+                if beyond == AHEAD:
+                    return
 
     def is_inside(row: tuple[object, ...]) -> bool:
         return stretch.end is None or row[0] < stretch.end  # type: ignore[operator]
 
     with closing(seen()) as decoded:
-        return Piece(np.fromiter(takewhile(is_inside, measure(decoded, first)), MEASURES))
+        return Piece(np.fromiter(takewhile(is_inside, measure(decoded)), MEASURES))
 
 
 def _thinner(pixels: str) -> Callable[[av.VideoFrame, int, int], np.ndarray]:
@@ -171,6 +185,14 @@ def _thinner(pixels: str) -> Callable[[av.VideoFrame, int, int], np.ndarray]:
     reformatter = VideoReformatter()
 
     def thin(frame: av.VideoFrame, rows: int, columns: int) -> np.ndarray:
+        if pixels == "gray" and frame.format.name == "yuv420p":  # the usual case, four times faster
+            plane = frame.planes[0]
+            luma = np.frombuffer(memoryview(plane), np.uint8).reshape(plane.height, -1)
+            thinned = luma[:, : plane.width]
+            if columns != plane.width:
+                thinned = cv2.resize(thinned, (columns, rows), interpolation=cv2.INTER_NEAREST)
+            is_full = frame.color_range == ColorRange.JPEG
+            return thinned.copy() if is_full else cv2.LUT(thinned, _TO_FULL_RANGE)
         small = reformatter.reformat(frame, columns, rows, pixels, interpolation="POINT", threads=1)
         return small.to_ndarray()
 

@@ -123,5 +123,5 @@ def test_a_subtitle_in_a_bar_is_cropped_with_it():
         np.asarray(Image.fromarray(FILMED[0]).resize((256, 192))), [(40, 40), (0, 0), (0, 0)]
     )
     frame[245:260, 60:200:3] = 255
-    lines = bars.of_shot(bars.margins(frame[..., 1])[None])
+    (lines,) = bars.of_shots([bars.margins(frame[..., 1])[None]])
     assert bars.inside(lines, frame.shape[:2]) == (44, 0, 184, 256)

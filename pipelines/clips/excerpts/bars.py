@@ -78,7 +78,7 @@ def _margin(lines: np.ndarray) -> tuple[int, float]:
         return 0, 0
     start = int(thick[0, 0])
     # The picture begins where the lines change most, which may be after some ringing.
-    near = slice(max(0, start - 1), start + _RINGING + 1)
+    near = slice(max(0, start - 1), start + 2 * _RINGING)
     rises = np.diff(lines[near].mean(1))
     if len(rises) and rises.max() > _EVEN:
         start = near.start + 1 + int(np.argmax(rises > rises.max() / 2))

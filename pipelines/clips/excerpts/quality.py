@@ -35,6 +35,8 @@ _QUIET = 0.15
 """This share of the tiles, those with the least fine detail, is taken to show only noise."""
 _KEPT_NOISE = 0.7
 """Halving a picture keeps at most this share of its noise, even if that was compressed."""
+_KEPT_TEXTURE = 0.75
+"""It keeps at least this share of a texture, even of one as fine as small print."""
 _BLOCK = 8
 """The side of a codec's blocks, in pixels."""
 _BLOCK_STEP = 6
@@ -90,7 +92,8 @@ def _noise(grain: np.ndarray) -> np.ndarray:
     Halving a picture halves its noise, but keeps a texture such as grass about as strong.
     """
     coarser = np.append(grain[1:], grain[-1])
-    lost = np.sqrt((grain**2 - coarser**2).clip(0) * 4 / 3)
+    beyond_texture = (grain**2 - (coarser / _KEPT_TEXTURE) ** 2).clip(0)
+    lost = np.sqrt(beyond_texture / (1 - (0.5 / _KEPT_TEXTURE) ** 2))
     return np.asarray(np.minimum(lost, grain[0] * _KEPT_NOISE ** np.arange(len(grain))))
 
 

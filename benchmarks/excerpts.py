@@ -2,15 +2,18 @@
 
     python -m benchmarks.excerpts accuracy VIDEO... [--films 20] [--seed 0]
     python -m benchmarks.excerpts cost FILM
+    python -m benchmarks.excerpts speed VIDEO...
 
 `accuracy` splices videos or folders of frames, each one shot, into films with known cuts, dissolves, fades, titles,
 stills and bars, and takes every excerpt that they give. `cost` compares the stage `split` with
 ffmpeg's decoding of a film on the same cores, and its memory with that for a tenth of the film.
+`speed` compares only the CPU times, without starting a stage, so that short videos suffice.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 import statistics
 import subprocess
 import sys
@@ -23,7 +26,9 @@ from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
+import cv2
 import imageio_ffmpeg
+import numpy as np
 import psutil
 
 from benchmarks.support.splicing import NO_SHOT, Truth, splice
@@ -168,6 +173,21 @@ def cost(film: Path, runs: int) -> None:
     )
 
 
+def speed(videos: Sequence[Path], runs: int) -> None:
+    """Print the CPU time of choosing each video's excerpts over that of ffmpeg's decoding."""
+    cv2.setNumThreads(1)  # as in a stage
+    for path in videos:
+        ffmpeg = [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", "-nostdin", "-i", str(path)]
+        ratios = []
+        for _ in range(runs):
+            before = os.times()
+            subprocess.run([*ffmpeg, "-an", "-f", "null", "-"], check=True)
+            choose([path], Excerpts(frames=7, per_video=8, height=256))
+            user, system, ffmpeg_user, ffmpeg_system, _ = np.subtract(os.times(), before)
+            ratios.append((user + system) / (ffmpeg_user + ffmpeg_system))
+        print(f"{path.name}: {statistics.median(ratios):.2f}")
+
+
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter
@@ -179,5 +199,8 @@ if __name__ == "__main__":
     of_accuracy.add_argument("--seed", type=int, default=0)
     of_cost.add_argument("film", type=Path)
     of_cost.add_argument("--runs", type=int, default=3)
+    of_speed = commands.add_parser("speed")
+    of_speed.add_argument("videos", type=Path, nargs="+")
+    of_speed.add_argument("--runs", type=int, default=3)
     arguments = vars(parser.parse_args())
-    {"accuracy": accuracy, "cost": cost}[arguments.pop("command")](**arguments)
+    {"accuracy": accuracy, "cost": cost, "speed": speed}[arguments.pop("command")](**arguments)

@@ -77,8 +77,9 @@ def _margin(lines: np.ndarray) -> tuple[int, float]:
     if not len(thick):
         return 0, 0
     start = int(thick[0, 0])
-    # The picture begins where the lines change most, which may be after some ringing.
-    near = slice(max(0, start - 1), start + 2 * _RINGING)
+    is_speckled = np.abs(lines[start : start + _RINGING].mean(1) - level) <= tolerance
+    # The picture begins where the lines change most, which may be after specks and ringing.
+    near = slice(max(0, start - 1), start + int(is_speckled.cumprod().sum()) + _RINGING + 1)
     rises = np.diff(lines[near].mean(1))
     if len(rises) and rises.max() > _EVEN:
         start = near.start + 1 + int(np.argmax(rises > rises.max() / 2))

@@ -26,10 +26,13 @@ _SCATTER = 1.15
 """A sample's measures move by up to this factor towards the median of the `_STEADY` around it."""
 _MARGIN = 1.05
 """An excerpt that is downscaled for its quality gets this much more than `min_sharpness`."""
+_SURE = 1.2
+"""Streaks and a codec's artefacts pass for some detail. So a sample needs this much more if it moves
+fast, and at a size at which most of its video is soft."""
 _FEW_EDGES = 192
 _LENIENT = 0.85
 """Up to a side of `_FEW_EDGES`, sharpness varies much with the subject. So such a picture stays as it
-is with this share of `min_sharpness`."""
+is with this share of `min_sharpness`, and never needs `_SURE`."""
 
 
 @dataclass(frozen=True)
@@ -108,8 +111,21 @@ class Sizes:
         return Verdict(self.sides[size], dict(zip(quality.MEASURES, worst, strict=True)), reason)
 
 
-def sizes(measured: np.ndarray, own: int, settings: Excerpts, least: Limits) -> Sizes:
-    """Judge a shot's samples (N, 3, LEVELS), whose picture has the shorter side `own`."""
+def sizes(
+    measured: np.ndarray,
+    is_fast: np.ndarray,
+    of_video: np.ndarray,
+    own: int,
+    settings: Excerpts,
+    least: Limits,
+) -> Sizes:
+    """Judge a shot's samples, whose picture has the shorter side `own`.
+
+    Args:
+        measured: (N, 3, LEVELS), from `quality.measure`.
+        is_fast: (N,) whether each is in fast motion.
+        of_video: (3, LEVELS), the measures that most samples of its video do not exceed.
+    """
     # The type of a frame makes its measures vary a little. A jolt or a loss of focus changes more.
     usual = median_filter(measured, _STEADY, mode="mirror", axes=0)
     measured = usual.clip(measured / _SCATTER, measured * _SCATTER)
@@ -119,7 +135,10 @@ def sizes(measured: np.ndarray, own: int, settings: Excerpts, least: Limits) -> 
         sides.append(max(least.downscaled, 4 * int(sides[-1] * _STEP / 4)))
     measures = np.stack([quality.at_scale(measured, side / own) for side in sides], axis=1)
     sharpness, noise, blockiness = measures.transpose(2, 0, 1)
-    at_full = _LENIENT if own <= _FEW_EDGES else 1
+    at_full, in_doubt = (_LENIENT, 0) if own <= _FEW_EDGES else (1, _SURE)
     needed = settings.min_sharpness * np.where(np.array(sides) < full, _MARGIN, at_full)
+    is_mostly_soft = needed > [quality.at_scale(of_video, side / own)[0] for side in sides]
+    is_doubtful = is_fast[:, None] | is_mostly_soft
+    needed = np.maximum(needed, settings.min_sharpness * in_doubt * is_doubtful)
     fails = [sharpness < needed, noise > settings.max_noise, blockiness > settings.max_blockiness]
     return Sizes(sides, measures, np.stack(fails, axis=-1) & (own >= _JUDGED))

@@ -47,6 +47,9 @@ _FAILURES = np.array([Label.SOFT, Label.NOISY, Label.BLOCKY])
 """The label for each of `quality.MEASURES`."""
 _NEAR_BEST = 0.7
 """An image is dropped if it is sound only below this share of the size of its shot's best excerpt."""
+_MOST = 2 / 3
+_FAST = 22
+"""A larger step, in 8-bit levels, is motion that may blur the picture."""
 _AROUND = 25
 _USUAL = 70
 """The usual step is this percentile of the `_AROUND` steps, of which a third can be a new image."""
@@ -154,7 +157,9 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
     labels[survey.damaged[firsts]] = Label.DAMAGED
     shots = Shots(np.append(firsts, survey.frames), labels, shot[firsts], [])
 
-    for run, samples, picture in _pictures(shots, scalars):
+    pictures = list(_pictures(shots, scalars))
+    of_video = _of_most([scalars["quality"][samples] for _, samples, _ in pictures])
+    for run, samples, picture in pictures:
         woven = interlacing[shot[firsts[run.start]]]
         length = span(settings.frames, bool(woven and woven.telecine))
         size = tuple(scalars["size"][samples[0]].tolist())
@@ -164,7 +169,8 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
             continue
         measured = scalars["quality"][samples].astype(np.float32)
         nearest = np.searchsorted((samples[1:] + samples[:-1]) / 2, firsts[run.start : run.stop])
-        sizes = framing.sizes(measured, own, settings, limits)
+        is_fast = scalars["step"][np.minimum(samples, firsts[run.stop - 1] - 1)] > _FAST
+        sizes = framing.sizes(measured, is_fast, of_video, own, settings, limits)
         cropped = None if picture[2:] == size else picture
         shots.looks.append(Look(run, length, woven, cropped, sizes, nearest))
     for look in shots.looks:
@@ -189,6 +195,10 @@ def _frozen(survey: Survey, is_copy: np.ndarray, min_motion: float) -> np.ndarra
     is_quiet = (scalars["step"] < _QUIET * min_motion) & (scalars["peak"] < min_motion)
     for start, stop in timing.runs(is_quiet & ~survey.damaged):
         is_frozen[start:stop] |= is_frozen[start:stop].any()
+        # A drawing that is held begins and ends abruptly, and real motion does not.
+        if stop - start >= cuts.MAX_HOLD and start and stop < survey.frames:
+            ends = scalars["peak"][[start - 1, stop]]
+            is_frozen[start : stop + 1] |= ends.min() > _POP * min_motion
     for start, stop in timing.runs(is_copy):
         if stop - start >= cuts.MAX_HOLD:
             is_frozen[start - 1 : stop] = True
@@ -237,6 +247,12 @@ def _pictures(
     found = bars.of_shots([scalars["margins"][each] for each in samples_of.values()])
     for (run, samples), lines in zip(samples_of.items(), found, strict=True):
         yield run, samples, bars.inside(lines, scalars["size"][samples[0]].tolist())
+
+
+def _of_most(measured: list[np.ndarray]) -> np.ndarray:
+    """The measures that `_MOST` of the samples of some shots do not exceed."""
+    samples = np.concatenate(measured) if measured else np.zeros(1)
+    return np.asarray(np.quantile(samples, _MOST, axis=0, method="higher"), np.float32)
 
 
 def _drop_unsound(labels: np.ndarray, look: Look) -> None:

@@ -494,13 +494,14 @@ _BOXES = {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"moof", b"mfra"
 def _track_rank(stream: av.VideoStream) -> tuple[bool, bool, int]:
     """The higher this is, the better a track stands for its file.
 
-    As in ffmpeg, the largest track wins, and the default one counts as five megapixels larger. But a
-    single image, as in a phone's motion photo, comes after all videos.
+    As in ffmpeg, the largest track wins, and the default one counts as five megapixels larger. But
+    still images, as in a phone's motion photo, come after all videos.
     """
     decoder = stream.codec_context
     pixels = decoder.width * decoder.height if decoder else 0
     is_default = bool(stream.disposition & av.stream.Disposition.default)
-    return decoder is not None, stream.frames != 1, pixels + 5_000_000 * is_default
+    is_moving = stream.frames != 1 and not 0 < (stream.average_rate or 0) < 2
+    return decoder is not None, is_moving, pixels + 5_000_000 * is_default
 
 
 def _needs_earlier(packet: av.Packet, keyframe: av.Packet | None) -> bool:

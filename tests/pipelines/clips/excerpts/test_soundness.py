@@ -12,6 +12,7 @@ from pipelines.clips.excerpts import choice, survey
 from pipelines.clips.places import Folder
 from pipelines.params import Excerpts
 from tests.pipelines.clips.excerpts.test_reading import LOSSLESS, excerpt
+from tests.support import films
 from tests.support.front_door import pngs
 from tests.support.shots import film, shot
 
@@ -109,7 +110,8 @@ def test_vid4_is_sound_unless_it_is_upscaled(name, factor, shared_data, tmp_path
         pieces = [next(survey.Surveyor()(job)) for job in survey.jobs(location, outline)]
         clip = SourceClip(name, "train", name, None, location)
         (chosen,) = choice.choose([(clip, survey.Survey(outline, pieces.__getitem__))], ALL)
-        assert sides(chosen) == {own} and not chosen.dropped
+        assert not chosen.dropped and not any(e.treatment.too_large_for for e in chosen.excerpts)
+        assert min(sides(chosen)) >= own - 12  # calendar has black lines at two edges
     else:
         options = ("-c:v", "libx264", "-preset", "ultrafast", "-crf", 12, "-pix_fmt", "yuv420p")
         chosen = chosen_of(tmp_path, enlarged(frames[:8], factor), *options)
@@ -137,6 +139,20 @@ def test_a_still_image_is_frozen_while_a_caption_fades_on_it(tmp_path):
     frames = shot(1)[[0] * 60].copy()
     frames[:, 80:84, 20:40] = np.minimum(100 + 2 * np.arange(60), 160)[:, None, None, None]
     assert chosen_of(tmp_path, frames, *LOSSLESS).dropped["frozen"].frames == 60
+
+
+def test_a_drawing_that_is_held_for_half_a_second_is_frozen(tmp_path):
+    frames = shot(1)[[0, 10, *[20] * 12, 30, 39]].copy()
+    frames[::2, 40:43, 60:62] += 2  # as a codec changes it
+    chosen = chosen_of(tmp_path, frames, *LOSSLESS)
+    assert not chosen.excerpts and chosen.dropped["frozen"].frames == 12
+
+
+def test_a_motion_photo_gives_its_video_and_not_its_stills(tmp_path):
+    moving, stills = film(tmp_path / "m.mp4", shot(1)), film(tmp_path / "s.mp4", pan(2), rate=1)
+    both = ("-map", 0, "-map", 1, "-c", "copy", "-disposition:v", "default")
+    films.run("-i", moving, "-i", stills, *both, tmp_path / "a.mp4")
+    assert sides(choose([tmp_path / "a.mp4"], ALL)[0]) == {96}
 
 
 def test_a_face_that_hardly_moves_is_kept(tmp_path):

@@ -41,20 +41,23 @@ _PIXEL_SECONDS = 2e-9
 _IMAGE_PIXEL_SECONDS = 3e-8
 
 
-def choose(name: str, corpus: params.Footage, earlier: list[held_out.Choice]) -> None:
+def choose(
+    name: str, corpus: params.Footage, wholes: Sequence[SourceClip], earlier: list[held_out.Choice]
+) -> None:
     """Choose a corpus's excerpts and their splits, and record both in `splits/<name>.json`.
 
     Args:
+        wholes: its videos.
         earlier: the earlier choices of held-out videos, which stay held out.
 
     Raises:
-        VSRError: the footage cannot be listed, or gives too few excerpts.
+        VSRError: the footage gives too few excerpts.
     """
     assert corpus.excerpts
     # Of two videos that show the same frames, the first keeps them. So new videos come last.
     before = held_out.videos(ROOT, name)
     known = {video.name: place for place, video in enumerate(before)}
-    clips = sorted(readers.list_clips(corpus, ROOT), key=lambda c: known.get(c.name, len(known)))
+    clips = sorted(wholes, key=lambda c: known.get(c.name, len(known)))
     with ExitStack() as cleanup:
         surveys = _survey(name, corpus, clips, cleanup)
         videos = choice.choose(list(zip(clips, surveys, strict=True)), corpus.excerpts, before)
@@ -70,6 +73,8 @@ def choose(name: str, corpus: params.Footage, earlier: list[held_out.Choice]) ->
         )
     recorded = held_out.recorded(corpus, earlier)
     held = splits.hold_out(corpus, videos, recorded.clips if recorded else None)
+    if recorded and (moved := sorted(recorded.clips.keys() - held.keys())):
+        log.warning("%s: other videos are held out in place of %s.", name, briefly(moved))
     held_out.write(
         ROOT, name, held_out.Choice(clips=dict(held), hold_out=corpus.hold_out or {}), videos
     )

@@ -25,9 +25,9 @@ _SHARES: dict[Split, int] = {"test": 4, "validation": 8, "train": 4}
 def assign(corpus: Footage, videos: Sequence[Chosen], held_out: HeldOut) -> dict[str, Split]:
     """The split of each excerpt, by its name."""
     parts: defaultdict[str, list[tuple[int, Split]]] = defaultdict(list)
-    for name, split in held_out.items():
+    for name in _parts(held_out, videos):
         of_video, frame = video_and_frame(name)
-        parts[of_video].append((frame, split))
+        parts[of_video].append((frame, held_out[name]))
     splits = {}
     for video in videos:
         for excerpt in video.excerpts:
@@ -35,6 +35,12 @@ def assign(corpus: Footage, videos: Sequence[Chosen], held_out: HeldOut) -> dict
             held = max(begun)[1] if begun else held_out.get(video.name, corpus.split)
             splits[clip_name(video.name, excerpt.frame)] = corpus.splits.get(video.name, held)
     return splits
+
+
+def _parts(held_out: HeldOut, videos: Sequence[Chosen]) -> list[str]:
+    """The names of excerpts among those that are held out. A video may be named like an excerpt."""
+    names = {video.name for video in videos}
+    return [name for name in held_out if name not in names and video_and_frame(name)[0] != name]
 
 
 def recover(corpus: Footage, splits: Mapping[str, Split]) -> dict[str, Split]:
@@ -53,8 +59,9 @@ def recover(corpus: Footage, splits: Mapping[str, Split]) -> dict[str, Split]:
 def hold_out(corpus: Footage, videos: Sequence[Chosen], earlier: HeldOut | None) -> HeldOut:
     """Decide what a corpus's `hold_out` holds out.
 
-    An `earlier` decision stays while it leaves no split empty. With too few videos for `hold_out`,
-    fewer are held out. With fewer videos than splits, the end of one video is held out.
+    An `earlier` decision stays, unless it leaves a split empty, or divides a video although there are
+    enough by now. Even then, the whole videos that it held out stay so. With too few videos for
+    `hold_out`, fewer are held out. With fewer videos than splits, the end of one video is held out.
 
     Raises:
         VSRError: there are fewer excerpts than splits.
@@ -62,17 +69,37 @@ def hold_out(corpus: Footage, videos: Sequence[Chosen], earlier: HeldOut | None)
     wanted = {split: n for split, n in (corpus.hold_out or {}).items() if split != corpus.split}
     if not wanted:
         return {}
-    if earlier and set(assign(corpus, videos, earlier).values()) >= {*wanted, corpus.split}:
-        return earlier
+    earlier = earlier or {}
     free = [each for each in videos if each.excerpts and each.name not in corpus.splits]
     free.sort(key=lambda each: (len(each.excerpts), each.name))
-    if len(free) <= len(wanted):
+    names = [each.name for each in free]
+    divided = {video_and_frame(name)[0] for name in _parts(earlier, videos)}.intersection(names)
+    are_enough = len(free) > len(wanted)
+    is_filled = set(assign(corpus, videos, earlier).values()) >= {*wanted, corpus.split}
+    if earlier and is_filled and not (divided and are_enough):
+        return earlier
+    if not are_enough:
         return _divide(corpus, free, sorted(wanted))
     if len(free) <= sum(wanted.values()):
         while sum(wanted.values()) > max(len(wanted), len(free) // 2):
             wanted[max(sorted(wanted), key=wanted.__getitem__)] -= 1
     # One long video beside a few short ones must not be lost to the training.
-    return evenly_held_out([each.name for each in free[:-1]], wanted)
+    trained_on = max(reversed(names), key=lambda name: (name not in earlier, name in divided))
+    names.remove(trained_on)
+    return _filled(earlier, names, wanted)
+
+
+def _filled(
+    earlier: HeldOut, names: Sequence[str], wanted: Mapping[Split, int]
+) -> dict[str, Split]:
+    """Hold out the `wanted` numbers of the videos `names`, preferring those of an `earlier` choice."""
+    kept: dict[str, Split] = {}
+    missing = dict(wanted)
+    for name in sorted(earlier.keys() & names):
+        if missing.get(earlier[name]):
+            kept[name] = earlier[name]
+            missing[earlier[name]] -= 1
+    return kept | evenly_held_out(set(names) - kept.keys(), missing)
 
 
 def _divide(corpus: Footage, videos: list[Chosen], splits: list[Split]) -> dict[str, Split]:

@@ -16,7 +16,7 @@ files.
 | `clip_sources.py` | identifies the files that a clip was ingested from |
 | `today.py` | works out today's key of any stage, without running a stage |
 | `workspace.py` | connects these to a workspace's files and to DVC's cache |
-| `held_out.py`, `last_split.py` | record and recover the clips that `hold_out` chose, which are an input of `ingest` |
+| `held_out.py`, `renames.py`, `last_split.py` | record and recover the clips that `hold_out` chose, which are an input of `ingest` |
 | `earlier.py`, `timings.py` | for the stages: the work that they need not do again |
 | `usable_checkpoints.py`, `resumption.py` | the checkpoints from which a training can go on, and how it takes one over |
 | `other_branches.py` | for `vsr clean`: whether another git branch could use a checkpoint |

@@ -39,9 +39,13 @@ class Choice(BaseModel):
     hold_out: dict[Split, int]
 
 
-class _Record(Choice):
-    """The content of a file in `splits/`: the present choice, and those for other values."""
+class Record(Choice):
+    """The content of a file in `splits/`: the present choice, and those for other values.
 
+    `contents` has the digest of each clip or video that the file names; see `renames`.
+    """
+
+    contents: Annotated[dict[str, str], Field(exclude_if=lambda contents: not contents)] = {}
     earlier: Annotated[list[Choice], Field(exclude_if=lambda choices: not choices)] = []
     videos: Annotated[list[Chosen], Field(exclude_if=lambda videos: not videos)] = []
 
@@ -57,20 +61,21 @@ def read(root: Path, name: str) -> list[Choice]:
     Raises:
         VSRError: the record is damaged.
     """
-    record = _read_record(root, name)
+    record = read_record(root, name)
     return [Choice(clips=record.clips, hold_out=record.hold_out), *record.earlier] if record else []
 
 
 def videos(root: Path, name: str) -> list[Chosen]:
     """The recorded excerpts of each video of a corpus, oldest video first. Raises like `read`."""
-    record = _read_record(root, name)
+    record = read_record(root, name)
     return record.videos if record else []
 
 
-def _read_record(root: Path, name: str) -> _Record | None:
+def read_record(root: Path, name: str) -> Record | None:
+    """The record of a corpus; None if there is none. Raises like `read`."""
     file = root / file_of(name)
     try:
-        return _Record.model_validate(json.loads(file.read_bytes()))
+        return Record.model_validate(json.loads(file.read_bytes()))
     except FileNotFoundError:
         return None
     except ValueError as error:
@@ -139,7 +144,7 @@ def _list_excerpts(
 ) -> list[SourceClip]:
     """The recorded excerpts of a corpus whose videos are `wholes`, sorted by name."""
     assert corpus.excerpts
-    record = _read_record(root, name)
+    record = read_record(root, name)
     by_name = {clip.name: clip for clip in wholes}
     if record is None or by_name.keys() != {video.name for video in record.videos}:
         raise VSRError(
@@ -167,9 +172,19 @@ def write(root: Path, name: str, choice: Choice, excerpts: Sequence[Chosen] = ()
     if choices[:1] == [choice] and videos(root, name) == list(excerpts):
         return  # the file stays as its user has formatted it
     earlier = [each for each in choices if each.hold_out != choice.hold_out]
-    record = _Record(
-        clips=choice.clips, hold_out=choice.hold_out, earlier=earlier, videos=list(excerpts)
+    before = read_record(root, name)
+    record = Record(
+        clips=choice.clips,
+        hold_out=choice.hold_out,
+        contents=before.contents if before else {},
+        earlier=earlier,
+        videos=list(excerpts),
     )
+    write_record(root, name, record)
+
+
+def write_record(root: Path, name: str, record: Record) -> None:
+    """Replace the file `splits/<name>.json`."""
     text = json.dumps(record.model_dump(exclude_none=True), indent=2, sort_keys=True)
     (root / file_of(name)).parent.mkdir(exist_ok=True)
     atomic.write(root / file_of(name), f"{text}\n".encode())

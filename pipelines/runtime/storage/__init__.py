@@ -9,5 +9,6 @@ Read `cache.py` first: it finds an output's files in the cache by their hashes, 
 - `user_files.py` stops a command before it deletes a user's file that lies in an output.
 - `sent_files.py` decides which untracked files may go to a job or to a worker.
 - `space.py` estimates the disk space that a run needs. It asks `corpus_sizes.py` for the size of
-  the footage, and `cache_copies.py` whether DVC copies the outputs.
+  the footage, `growth.py` for the shards that new footage changes, and `cache_copies.py`
+  whether DVC copies the outputs.
 """

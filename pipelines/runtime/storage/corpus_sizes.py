@@ -121,9 +121,7 @@ def _whole_videos(corpus: params.Footage, place: places.Place) -> list[SourceCli
 
 def _of_clips(clips: Sequence[SourceClip], excerpts: params.Excerpts | None = None) -> Pixels:
     """Add up the pixels of source clips, or of the most `excerpts` that they can give."""
-    for clip in clips:
-        if isinstance(clip.location, Video) and isinstance(clip.location.place, places.Bucket):
-            raise VSRError(f"the size of {clip.location.place} is known only once it is read.")
+    _check_local(clips)
     by_split: Counter[str] = Counter()
     largest = 0
     for split in {clip.split for clip in clips}:
@@ -131,16 +129,36 @@ def _of_clips(clips: Sequence[SourceClip], excerpts: params.Excerpts | None = No
         sample = of_split[:: -(-len(of_split) // _SAMPLE)]
         sampled = 0
         for clip in sample:
-            try:
-                shape = _shape(clip)
-            except VSRError:  # the stage names it, and goes on with the others
-                continue
-            count, each = _excerpts_of(shape, excerpts) if excerpts else (1, shape)
-            pixels = each.frames * each.height * each.width
+            count, pixels = clips_of(clip, excerpts)
             sampled += count * pixels
             largest = max(largest, pixels)
         by_split[split] = sampled * len(of_split) // len(sample)
     return Pixels(by_split, largest)
+
+
+def list_footage(root: Path, corpus: params.Footage) -> list[SourceClip]:
+    """List the whole clips of a corpus, without warnings. Raises like `of_footage`."""
+    with _without_warnings():
+        clips = own_footage.clips(selection.located(corpus, root), places.find(corpus.source, root))
+    _check_local(clips)
+    return clips
+
+
+def _check_local(clips: Sequence[SourceClip]) -> None:
+    """Raise `VSRError` if the clips are videos in a bucket, which would have to be downloaded."""
+    for clip in clips:
+        if isinstance(clip.location, Video) and isinstance(clip.location.place, places.Bucket):
+            raise VSRError(f"the size of {clip.location.place} is known only once it is read.")
+
+
+def clips_of(whole: SourceClip, excerpts: params.Excerpts | None) -> tuple[int, int]:
+    """How many HR clips a source clip gives at most, and the pixels of each."""
+    try:
+        shape = _shape(whole)
+    except VSRError:  # the stage names it, and goes on with the others
+        return 0, 0
+    count, each = _excerpts_of(shape, excerpts) if excerpts else (1, shape)
+    return count, each.frames * each.height * each.width
 
 
 def _excerpts_of(video: Shape, excerpts: params.Excerpts) -> tuple[int, Shape]:

@@ -26,6 +26,7 @@ from pipelines.runtime.dvc import cells_file, lineage, lockfile
 from pipelines.runtime.repository import repository
 from pipelines.runtime.storage import cache_copies, corpus_sizes
 from pipelines.runtime.storage.cache import Cache
+from pipelines.runtime.storage.growth import Growth
 from pipelines.support import layout, settings
 from pipelines.support.disk.digests import files_below
 from pipelines.support.errors import VSRError
@@ -96,9 +97,10 @@ def estimate(
 ) -> Estimate:
     """Estimate the bytes that the `stages` will add to a workspace.
 
-    A stage whose earlier outputs are in DVC's cache reuses their clips. It counts only as far as its
-    corpus has grown, unless it is among the `retested` stages, which test a retrained network. The
-    clips that an interrupted stage has saved are subtracted.
+    A stage whose earlier outputs are in DVC's cache reuses their clips. It counts only with the
+    shards that change, or else as far as its corpus has grown. That does not hold for the `retested`
+    stages, which test a retrained network. The clips that an interrupted stage has saved
+    are subtracted.
     """
     writers = [writer for writer in _writers(root, loaded) if writer[0] in stages]
     needed = Estimate()
@@ -115,15 +117,20 @@ def estimate(
     needed.copied_to = cache_copies.copied_to(root)
     copies = 2 if needed.copied_to == root else 1
     saved = _saved_work(root)
+    growth = Growth(root, loaded, stages)
     for stage, name, entry in writers:
         stores = registry.kind_of(stage).stores
         if name not in measured_sizes or stores is None:
             continue
-        new_share = 1.0
-        if stage in stored and stage not in retested:
+        outputs = list(stores(loaded, entry, measured_sizes[name]))
+        if stage not in stored or stage in retested:
+            new_share = 1.0
+        elif (added := growth.added_by(stage, name)) is not None:
+            new_share = added / max(1, sum(output.size or 0 for output in outputs))
+        else:
             ingested = stored.get(ingest.stage(name), {}).get(f"{layout.HR}/{name}", 0)
             new_share = max(0.0, 1 - ingested / max(1, sizes.RGB * measured_sizes[name].hr.of()))
-        for output in stores(loaded, entry, measured_sizes[name]):
+        for output in outputs:
             if output.size is None:
                 needed.uncounted.append(output.content)
                 continue

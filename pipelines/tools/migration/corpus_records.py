@@ -1,18 +1,20 @@
-"""Gives the corpora that a release before 0.9 ingested the inputs and notes that they have today."""
+"""Gives the corpora that an earlier release ingested the inputs and notes that they have today."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
-from pipelines.clips import places
+from pipelines.clips import places, readers
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import hashes
 from pipelines.params import Footage, Params
 from pipelines.runtime.dvc import lockfile
-from pipelines.runtime.reuse import clip_sources, held_out, last_split, workspace
+from pipelines.runtime.reuse import clip_sources, held_out, last_split, renames, workspace
 from pipelines.runtime.storage.cache import md5_of
 from pipelines.support import layout
+from pipelines.support.errors import VSRError
 
 _NO_SPLITS = f"{layout.CODE}/recipes/rendered.json"
 """What `ingest` depended on in 0.9 and 0.10, if its corpus had no file in `splits/`."""
@@ -44,6 +46,27 @@ def depend_on_splits(root: Path, loaded: Params) -> None:
         path = held_out.file_of(name).as_posix()
         if getattr(loaded.corpora[name], "hold_out", None) and (root / path).is_file():
             entries[f"ingest@{name}"]["deps"].append(lockfile.item(path, md5_of(root / path)))
+    lockfile.write(root, entries)
+
+
+def note_contents(root: Path, loaded: Params) -> None:
+    """Add the digests of held-out clips to the files in `splits/`, which lacked them up to 0.10.
+
+    A clip is then recognised even if renaming it is the next edit. dvc.lock follows each file.
+    """
+    entries = lockfile.read(root)
+    for name, corpus in loaded.corpora.items():
+        path = held_out.file_of(name).as_posix()
+        if not isinstance(corpus, Footage) or not (root / path).is_file():
+            continue
+        before = md5_of(root / path)
+        with suppress(VSRError):  # the footage is not here
+            clips = readers.list_clips(corpus, root)
+            renames.note(root, name, renames.Contents(root, corpus, clips))
+        for entry in entries.values():
+            for item in *entry.get("deps", ()), *entry.get("outs", ()):
+                if (item["path"], item.get("md5")) == (path, before):
+                    item.update(md5=md5_of(root / path), size=(root / path).stat().st_size)
     lockfile.write(root, entries)
 
 

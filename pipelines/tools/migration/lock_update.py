@@ -86,6 +86,7 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     refreshed = [CODE.name, *checksums, *stage_names.tools(before, loaded)]
     _reproduce(root, [*refreshed, *splits])
     corpus_records.depend_on_splits(root, loaded)
+    corpus_records.note_contents(root, loaded)
     corpus_records.note_sources(root)
     with _repository(root) as repo:
         stages = _stages(repo)

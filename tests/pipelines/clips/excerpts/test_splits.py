@@ -78,7 +78,7 @@ def test_a_named_video_keeps_its_split():
 
 
 @settings(derandomize=True, max_examples=50)
-@given(st.dictionaries(st.text("abc_", min_size=1, max_size=3), st.integers(3, 9), min_size=2))
+@given(st.dictionaries(st.text("abc_", min_size=1, max_size=3), st.integers(3, 9), min_size=4))
 def test_a_new_video_moves_no_excerpt(counts):
     *old, new = videos(**counts)
     held_out = splits.hold_out(corpus(), old, None)
@@ -90,3 +90,28 @@ def test_a_new_video_moves_no_excerpt(counts):
         "test",
     }
     assert splits.recover(corpus(), before) == held_out
+
+
+@pytest.mark.parametrize("first", [{"a": 8}, {"a": 8, "b": 3}])
+@pytest.mark.parametrize("added", [{"x": 9, "y": 1}, dict.fromkeys("vwxyz", 2)])
+def test_no_video_stays_divided_once_there_are_enough(first, added):
+    earlier = splits.hold_out(corpus(), videos(**first), None)
+    held_out = splits.hold_out(corpus(), videos(**first, **added), earlier)
+    assert held_out.keys() <= {"b", *added} and set(held_out.values()) == {"validation", "test"}
+    assert held_out.get("b") == earlier.get("b")
+
+
+def test_filling_an_empty_split_leaves_the_other_alone():
+    earlier = {"a": "test", "b": "test", "c": "test", "gone": "validation"}
+    held_out = splits.hold_out(corpus(), videos(**dict.fromkeys("abcdefg", 2)), earlier)
+    assert [name for name, split in held_out.items() if split == "test"] == ["a", "b", "c"]
+    assert Counter(held_out.values())["validation"] == 1
+
+
+def test_a_video_that_is_named_like_an_excerpt_is_a_whole_one():
+    chosen = videos(**{"a": 2, "a@000010": 1})
+    assert list(splits.assign(corpus(), chosen, {"a@000010": "test"}).values()) == [
+        "train",
+        "train",
+        "test",
+    ]

@@ -3,16 +3,18 @@
 import shutil
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
 import yaml
 from dvc.repo import Repo
 
 from pipelines import params
+from pipelines.clips.storage import writer
 from pipelines.clips.video.reader import VideoReader
 from pipelines.runtime.dvc import lineage
 from pipelines.runtime.storage import corpus_sizes, space
 from pipelines.support.errors import VSRError
-from tests.support.front_door import film, moving, put, run_ffmpeg
+from tests.support.front_door import film, moving, put, run_ffmpeg, store
 
 VIDEOS = {"kind": "videos", "source": "films", "split": "train", "splits": {"b": "test"}}
 FRAME = 128 * 64
@@ -137,3 +139,31 @@ def test_a_run_that_cannot_fit_is_refused_with_advice(root, monkeypatch, capsys)
 def test_missing_footage_is_named_as_not_counted(root, capsys):
     space.announce(root, study(root, VIDEOS | {"source": "absent"}), [INGEST])
     assert capsys.readouterr().out.endswith("Not counted: the corpus own.\n")
+
+
+@pytest.mark.parametrize("added", ["0", "f2", "z"])
+def test_a_new_video_counts_with_the_shards_that_it_changes(root, monkeypatch, added):
+    monkeypatch.setattr(writer, "SHARD_BYTES", 3 * 30 * FRAME)
+    loaded = study(root)
+    stage = {"cmd": "false", "outs": ["data/hr/own"], "params": ["corpora.own"]}
+    (root / "dvc.yaml").write_text(
+        yaml.safe_dump({"stages": {"ingest": {"foreach": ["own"], "do": stage}}})
+    )
+
+    def cached_bytes_after_ingest():
+        clips = {}
+        for file in sorted((root / "films").iterdir()):
+            frames = [{"rgb": np.full((64, 128, 3), ord(file.stem[0]), np.uint8)}]
+            clips[file.stem] = "train", frames * (12 if file.stem == "a" else 8)
+        store(root / "data/hr/own", clips)
+        with Repo(str(root)) as repo:
+            repo.commit(INGEST, force=True)
+        return sum(file.stat().st_size for file in root.glob(".dvc/cache/files/md5/*/*"))
+
+    for name in "cdefghijk":
+        shutil.copy(root / "films/b.mkv", root / f"films/{name}.mkv")
+    before = cached_bytes_after_ingest()
+    shutil.copy(root / "films/b.mkv", root / f"films/{added}.mkv")
+    planned = space.estimate(root, loaded, [INGEST]).by_content.total()
+    assert planned == pytest.approx(cached_bytes_after_ingest() - before, rel=0.05)
+    assert planned < before / 2

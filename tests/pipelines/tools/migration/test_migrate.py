@@ -25,7 +25,7 @@ from pipelines.runtime import tracking
 from pipelines.runtime.dvc import cells_file, lineage, lockfile, releases
 from pipelines.runtime.dvc.run_cache import Records
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.runtime.reuse import freshness, training_plan
+from pipelines.runtime.reuse import freshness, held_out, training_plan
 from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.runtime.tracking import mirror
 from pipelines.support import checkout
@@ -238,10 +238,11 @@ def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
 @pytest.mark.slow
 def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
     root = unpack("8eaa72e", tmp_path)
-    splits = (root / "splits/own.json").read_bytes()
+    splits = held_out.read(root, "own")
     (root / "splits/own.json").write_text('{"hold_out": {"test": 1}, "clips": {"a": "test"}}')
     assert "have changed: train@rose." in migrate(root)
-    assert (root / "splits/own.json").read_bytes() == splits  # 0.8 ignored that edit
+    assert held_out.read(root, "own") == splits  # 0.8 ignored that edit
+    assert held_out.read_record(root, "own").contents.keys() == splits[0].clips.keys()
     assert changed(root) == {"check", "train@rose"}
     cells = freshness.load_results(root)
     assert {cell.method: bool(cell.outdated or not cell.timing) for cell in cells} == {

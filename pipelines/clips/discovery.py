@@ -45,6 +45,8 @@ _SIDES: dict[Side, re.Pattern[str]] = {
 }
 """Folder names that identify a side only if a folder of the other side is next to them."""
 
+_NOT_TEXT = "names that are not UTF-8 are left out until you rename them"
+
 
 @dataclass(frozen=True)
 class Found:
@@ -100,6 +102,9 @@ def find(
     for clip in named:
         if search.excludes(clip.name):
             continue
+        if kind and not is_text(clip.path):  # no store could record it
+            search.left_out.setdefault(_NOT_TEXT, []).append(ascii(clip.path))
+            continue
         if clip.name in clips:
             raise VSRError(
                 f"{place / clips[clip.name].path} and {clip.path} would both be the clip "
@@ -115,9 +120,14 @@ def find(
             raise error
         log.warning("%s", error)  # one of two scored folders may lack the clip
     for reason, paths in search.left_out.items():
-        if clips:
+        if clips or reason == _NOT_TEXT:
             log.warning("%s: %s: %s.", place, reason, listed(paths))
     return clips
+
+
+def is_text(name: str) -> bool:
+    """Whether a file's name is UTF-8. Python gives other bytes as surrogates."""
+    return not any("\ud800" <= character <= "\udfff" for character in name)
 
 
 def is_video(name: str) -> bool:

@@ -301,7 +301,7 @@ def images(place: Place, files: Sequence[str]) -> dict[str, str]:
     A clip's name is its file's name without the suffix.
 
     Raises:
-        VSRError: two images would have the same clip name.
+        VSRError: two images would have the same clip name, or a name is not UTF-8.
     """
     suffixes = (
         PICTURES
@@ -318,6 +318,9 @@ def images(place: Place, files: Sequence[str]) -> dict[str, str]:
                 f"{place / by_stem[path.stem]} and {path} would both be the clip {path.stem!r}: "
                 "remove one."
             )
+    for name in by_stem.values():
+        if not discovery.is_text(name):
+            raise VSRError(f"the name of {ascii(name)} in {place} is not UTF-8: rename the file.")
     return by_stem
 
 

@@ -10,7 +10,7 @@ from array import array
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from itertools import chain, dropwhile, pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 
 import av
@@ -102,14 +102,23 @@ def open_at(
                 yield file, frames
                 return
     with VideoReader(path, rough=rough) as file:
-        frames = file.frames() if stamp is None else _from_stamp(file, stamp)
+        frames = file.frames() if stamp is None else _from_stamp(file, stamp, to_the_end=True)
         if frames is None:
             raise damaged(path, "a frame cannot be found again by its time")
         yield file, frames
 
 
-def _from_stamp(file: VideoReader, stamp: int) -> Iterator[av.VideoFrame] | None:
-    """Decode up to the frame with `stamp`, and return the frames from it on; None if it is missed."""
-    frames = dropwhile(lambda frame: frame.pts is not None and frame.pts < stamp, file.frames())
-    first = next(frames, None)
-    return chain([first], frames) if first is not None and first.pts == stamp else None
+def _from_stamp(
+    file: VideoReader, stamp: int, to_the_end: bool = False
+) -> Iterator[av.VideoFrame] | None:
+    """Decode up to the frame with `stamp`, and return the frames from it on; None if it is missed.
+
+    With `to_the_end`, a later stamp does not end the search, since a single stamp can be wrong.
+    """
+    frames = file.frames()
+    for frame in frames:
+        if frame.pts == stamp:
+            return chain([frame], frames)
+        if not to_the_end and (frame.pts is None or frame.pts > stamp):
+            break
+    return None

@@ -135,3 +135,11 @@ def test_damage_is_found_after_seeking_into_an_open_gop(tmp_path):
         with pytest.raises(VSRError, match=r"a\.mp4 is damaged"):
             frames_of(path, stamp)
     assert len(frames_of(path, keyframes[3][0])) == 24
+
+
+def test_frames_are_found_behind_one_whose_time_is_wrong(tmp_path):
+    late = r"setts=pts=if(eq(N\,2)\,PTS+9000\,PTS)"
+    path = film(tmp_path / "a.mkv", shot(0, 8), "-c:v", "libx264", "-bf", 0, "-bsf:v", late)
+    whole = decoded(path, None)
+    assert whole[2][0] > whole[-1][0]
+    np.testing.assert_array_equal(decoded(path, whole[5][0], 1)[0][1], whole[5][1])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, groupby, islice
 from typing import cast
@@ -57,12 +57,20 @@ class _Candidate:
     verdict: framing.Verdict
 
 
+def _warn(excerpt: str, reason: str) -> None:
+    log.warning("The excerpt %s is given up: %s.", excerpt, reason)
+
+
 def choose(
-    videos: Sequence[tuple[SourceClip, Survey]], settings: Excerpts, earlier: Sequence[Chosen] = ()
+    videos: Sequence[tuple[SourceClip, Survey]],
+    settings: Excerpts,
+    earlier: Sequence[Chosen] = (),
+    give_up: Callable[[str, str], None] = _warn,
 ) -> list[Chosen]:
     """Choose the excerpts of each video. Of two that show the same frames, the first keeps them.
 
-    `earlier` is the last choice, whose `inherited` excerpts stay. Those that cannot are logged.
+    `earlier` is the last choice, whose `inherited` excerpts stay. For each that cannot, `give_up`
+    is called with its name and the reason.
     """
     surveys = [survey for _, survey in videos]
     limits = framing.limits(settings, max((min(each.outline.size) for each in surveys), default=0))
@@ -89,7 +97,7 @@ def choose(
         batch *= 4
     chosen = []
     for (clip, survey), found, own, starts in zip(videos, labels, kept, inherited, strict=True):
-        sound = [start for start in starts if _is_still_sound(clip.name, found, start)]
+        sound = [start for start in starts if _is_still_sound(clip.name, found, start, give_up)]
         excerpts = [_excerpt(survey, each) for each in sorted(own, key=lambda c: c.frames)]
         chosen.append(
             Chosen(
@@ -159,12 +167,14 @@ def _objection(found: Shots, start: int) -> Reason | None:
     return None if look.verdict(start) else "soft"
 
 
-def _is_still_sound(video: str, found: Shots, frame: int) -> bool:
-    """Whether an inherited excerpt may stay. If not, the log says why."""
+def _is_still_sound(
+    video: str, found: Shots, frame: int, give_up: Callable[[str, str], None]
+) -> bool:
+    """Whether an inherited excerpt may stay. If not, `give_up` is told why."""
     image = _image_at(found, frame)
     reason = _objection(found, image) or (None if found.firsts[image] == frame else "copy")
     if reason:
-        log.warning("The excerpt %s is given up: %s.", clip_name(video, frame), REASONS[reason])
+        give_up(clip_name(video, frame), REASONS[reason])
     return reason is None
 
 

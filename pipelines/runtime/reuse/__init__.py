@@ -17,10 +17,11 @@ files.
 | `today.py` | works out today's key of any stage, without running a stage |
 | `workspace.py` | connects these to a workspace's files and to DVC's cache |
 | `held_out.py`, `renames.py`, `last_split.py` | record and recover the clips that `hold_out` chose, which are an input of `ingest` |
-| `earlier.py`, `timings.py` | for the stages: the work that they need not do again |
+| `earlier.py`, `timings.py`, `surveys.py` | for the stages: the work that they need not do again |
 | `usable_checkpoints.py`, `resumption.py` | the checkpoints from which a training can go on, and how it takes one over |
 | `other_branches.py` | for `vsr clean`: whether another git branch could use a checkpoint |
 | `training_plan.py` | for `vsr repro`: the trainings that will run |
+| `unsound.py` | for `vsr repro`: the excerpts that `vsr migrate` has found unsound, and why |
 | `freshness.py` | for the report and MLflow: the results that are outdated |
 
 The files down to `today.py` use neither DVC nor Ray. Whether stored bytes are intact is another

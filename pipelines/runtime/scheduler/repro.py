@@ -168,10 +168,11 @@ def repro(
         times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
         reasons: list[str] = []
         if loaded:
-            from pipelines.runtime.reuse import training_plan
+            from pipelines.runtime.reuse import training_plan, unsound
 
             trainings = training_plan.make(root, loaded, todo)
-            reasons, times.reused = trainings.lines, trainings.reused
+            reasons = [*unsound.describe(root, todo), *trainings.lines]
+            times.reused = trainings.reused
             if dry or CHECK not in todo:  # that stage runs first, and prints the same
                 reasons += _unscored_cells(root, loaded, todo, finished)
             # Side by side, both of two identical experiments would train.

@@ -5,7 +5,7 @@
 | `plan.py` | computes the new files, with `params1.py`, `params2.py`, `recorded.py` and `own_imports.py` |
 | `journal.py` | backs up the old files, and writes the new |
 | `lock_update.py` | converts dvc.lock, with `lock1.py` to `lock3.py`, `stage_names.py`, `tool_checksums.py` and `corpus_records.py` |
-| `corrections.py`, `wrong_trainings.py`, `repeated_footage.py`, `wrong_results.py`, `misread_videos.py`, `unread_priors.py` | outdate the results that an earlier release got wrong |
+| `corrections.py`, `wrong_trainings.py`, `repeated_footage.py`, `wrong_results.py`, `misread_videos.py`, `unsound_excerpts.py`, `unread_priors.py` | outdate the results that an earlier release got wrong |
 | `work.py`, `finished_runs.py` | carry over interrupted trainings, MLflow's runs and final states |
 
 Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.
@@ -18,6 +18,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from pipelines.runtime.dvc import lockfile, workspace_lock
+from pipelines.runtime.reuse import unsound
 from pipelines.runtime.storage import user_files
 from pipelines.tools.migration import (
     dvc_config,
@@ -58,7 +59,7 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
         creation.ensure_repository(root)
         before = lockfile.read(backup)
         outdated = lock_update.relock(root, planned, before)
-        for line in work.carry_over(root, before, planned):
+        for line in *unsound.describe(root, before), *work.carry_over(root, before, planned):
             say(line)
         finished_runs.carry_over(root, before)
         stage_names.remove_placeholders(root)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from pipelines.clips import places, readers
@@ -54,19 +55,26 @@ def note_contents(root: Path, loaded: Params) -> None:
 
     A clip is then recognised even if renaming it is the next edit. dvc.lock follows each file.
     """
-    entries = lockfile.read(root)
     for name, corpus in loaded.corpora.items():
-        path = held_out.file_of(name).as_posix()
-        if not isinstance(corpus, Footage) or not (root / path).is_file():
+        if not isinstance(corpus, Footage) or not (root / held_out.file_of(name)).is_file():
             continue
-        before = md5_of(root / path)
-        with suppress(VSRError):  # the footage is not here
+        stages = [f"split@{name}", f"ingest@{name}"]
+        with suppress(VSRError), following_record(root, name, stages):  # the footage is not here
             clips = readers.list_clips(corpus, root)
             renames.note(root, name, renames.Contents(root, corpus, clips))
-        for entry in entries.values():
-            for item in *entry.get("deps", ()), *entry.get("outs", ()):
-                if (item["path"], item.get("md5")) == (path, before):
-                    item.update(md5=md5_of(root / path), size=(root / path).stat().st_size)
+
+
+@contextmanager
+def following_record(root: Path, name: str, stages: Collection[str]) -> Iterator[None]:
+    """Keep the `stages` current although the block rewrites the file `splits/<name>.json`."""
+    path = held_out.file_of(name).as_posix()
+    before = md5_of(root / path)
+    yield
+    entries = lockfile.read(root)
+    for stage in entries.keys() & stages:
+        for item in *entries[stage].get("deps", ()), *entries[stage].get("outs", ()):
+            if (item["path"], item.get("md5")) == (path, before):
+                item.update(md5=md5_of(root / path), size=(root / path).stat().st_size)
     lockfile.write(root, entries)
 
 

@@ -32,6 +32,7 @@ from pipelines.tools.migration import (
     stage_names,
     tool_checksums,
     unread_priors,
+    unsound_excerpts,
     wrong_results,
 )
 from pipelines.tools.migration.plan import Plan
@@ -88,6 +89,7 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     corpus_records.depend_on_splits(root, loaded)
     corpus_records.note_contents(root, loaded)
     corpus_records.note_sources(root)
+    unsound_excerpts.replace(root, loaded)
     with _repository(root) as repo:
         stages = _stages(repo)
         changed = _record_runs(root, repo, stages.keys() & entries.keys() - {*refreshed})

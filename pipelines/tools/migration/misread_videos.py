@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,13 +19,8 @@ from pipelines.support.errors import VSRError
 
 def has_other_videos(corpus: params.Corpus, kind: str, root: Path) -> bool:
     """Whether the stage `kind` reads a file that was passed over, or another track of one."""
-    for clip in _videos(corpus, kind, root):
-        path = _path(clip)
-        with suppress(VSRError), VideoReader(path) as file:
-            numbers = [track.index for track in file.tracks]
-            if file.stream.index != numbers[0] or path.suffix.lower() in video.UNCOMMON:
-                return True
-    return False
+    paths = map(_path, _videos(corpus, kind, root))
+    return any(path.suffix.lower() in video.UNCOMMON or _has_other_track(path) for path in paths)
 
 
 def has_other_colours(store: Path, corpus: params.Corpus, kind: str, root: Path) -> bool:
@@ -32,14 +28,34 @@ def has_other_colours(store: Path, corpus: params.Corpus, kind: str, root: Path)
     if not (store / MANIFEST).is_file():
         return False
     stored = {clip.attributes.source for clip in Store(store).clips.values()}
-    is_tone_mapped = isinstance(corpus, params.Footage) and corpus.excerpts is not None
-    for clip in _videos(corpus, kind, root):
-        if clip.source not in stored:
+    paths = [_path(clip) for clip in _videos(corpus, kind, root) if clip.source in stored]
+    return any(_has_other_colours(path, corpus) for path in paths)
+
+
+def reasons(clips: Iterable[SourceClip], corpus: params.Corpus) -> dict[str, str]:
+    """Say what was wrong with each misread video among the local `clips` of a corpus, by its name."""
+    found = {}
+    for clip in clips:
+        if not isinstance(clip.location, Video):
             continue
-        with suppress(VSRError):
-            info = video.probe(_path(clip), first_only=True)
-            if _chroma_was_misread(info) or (is_tone_mapped and display.is_hdr(info)):
-                return True
+        if _has_other_track(_path(clip)):
+            found[clip.name] = "not from the main video track"
+        elif _has_other_colours(_path(clip), corpus):
+            found[clip.name] = "wrong colours"
+    return found
+
+
+def _has_other_track(path: Path) -> bool:
+    with suppress(VSRError), VideoReader(path) as file:
+        return file.stream.index != file.tracks[0].index
+    return False
+
+
+def _has_other_colours(path: Path, corpus: params.Corpus) -> bool:
+    is_tone_mapped = isinstance(corpus, params.Footage) and corpus.excerpts is not None
+    with suppress(VSRError):
+        info = video.probe(path, first_only=True)
+        return _chroma_was_misread(info) or (is_tone_mapped and display.is_hdr(info))
     return False
 
 

@@ -46,9 +46,14 @@ def outdate(entries: Entries, root: Path, loaded: Params, release: str | None) -
     for name, entry in entries.items():
         with suppress(VSRError):  # the footage or the output cannot be read here
             if _is_wrong(StageName(name), entry, root, loaded, release):
-                for path, dependency in lockfile.by_path(entry, "deps").items():
-                    if path.startswith(STAGE_CODE):
-                        dependency["md5"] = _WRONG
+                mark(entry)
+
+
+def mark(entry: Entry) -> None:
+    """Outdate an entry of dvc.lock in place, so that no later run reuses its result."""
+    for path, dependency in lockfile.by_path(entry, "deps").items():
+        if path.startswith(STAGE_CODE):
+            dependency["md5"] = _WRONG
 
 
 def _is_wrong(

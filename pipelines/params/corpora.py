@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Literal, Self
 
 from pydantic import AfterValidator, Field, PositiveFloat, PositiveInt, model_validator
 
@@ -158,11 +158,6 @@ class OwnClips(WithSide):
     the corpus takes `excerpts`, which are always deinterlaced."""
 
 
-def _threshold(default: float) -> Any:
-    """A field of at least 0. It is not serialised while it has its default, like `optional`."""
-    return Field(default=default, ge=0, exclude_if=lambda value: value == default)
-
-
 class Excerpts(Strict):
     """Short clips to take from each video of a corpus, instead of the whole video.
 
@@ -183,21 +178,23 @@ class Excerpts(Strict):
     """The least shorter side of an excerpt. By default, footage is downscaled for its quality to no
     less than half of `height`, or 128 without it, and a video under 96 pixels is left out unless
     `height` or all videos are small too."""
-    min_sharpness: float = _threshold(0.45)
-    """The least amplitude of fine detail over that of the edges. Sharp footage has 0.5 or more,
-    and under 0.35 once it is upscaled by 2. With 0, nothing is soft."""
-    max_noise: float = _threshold(4)
-    """The highest standard deviation of noise, in 8-bit levels."""
-    max_blockiness: float = _threshold(0.25)
-    """By what share the steps between a codec's blocks may exceed the other steps."""
-    min_contrast: float = _threshold(3)
-    """The least standard deviation of a frame's luma, in 8-bit levels. With 0, flat frames and
-    titles are kept."""
-    min_motion: float = _threshold(4)
-    """A picture is frozen if no part of it changes by so many 8-bit levels in 14 frames. The limits
-    for copies of a frame move with it. With 0, frozen frames and copies are kept."""
-    max_jitter: float = _threshold(0.3)
-    """By what share the time between two frames may differ from its mean in the excerpt."""
+    min_sharpness: Annotated[float, Field(ge=0)] | None = optional()
+    """The least amplitude of fine detail over that of the edges; by default 0.45. Sharp footage has
+    0.5 or more, and under 0.35 once it is upscaled by 2. With 0, nothing is soft."""
+    max_noise: Annotated[float, Field(ge=0)] | None = optional()
+    """The highest standard deviation of noise, in 8-bit levels; by default 4."""
+    max_blockiness: Annotated[float, Field(ge=0)] | None = optional()
+    """By what share the steps between a codec's blocks may exceed the other steps; by default
+    0.25."""
+    min_contrast: Annotated[float, Field(ge=0)] | None = optional()
+    """The least standard deviation of a frame's luma, in 8-bit levels; by default 3. With 0, flat
+    frames and titles are kept."""
+    min_motion: Annotated[float, Field(ge=0)] | None = optional()
+    """A picture is frozen if no part of it changes by so many 8-bit levels in 14 frames; by default
+    4. The limits for copies of a frame move with it. With 0, frozen frames and copies are kept."""
+    max_jitter: Annotated[float, Field(ge=0)] | None = optional()
+    """By what share the time between two frames may differ from its mean in the excerpt; by default
+    0.3."""
 
 
 class Footage(OwnClips):

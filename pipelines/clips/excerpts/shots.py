@@ -20,6 +20,7 @@ from pipelines.clips.excerpts import bars, framing, timing, transitions
 from pipelines.clips.excerpts.measures import AHEAD, SAMPLING
 from pipelines.clips.excerpts.record import span
 from pipelines.clips.excerpts.survey import Survey
+from pipelines.clips.excerpts.thresholds import thresholds
 from pipelines.clips.video import fields
 from pipelines.clips.video.fields import Fields
 from pipelines.params import Excerpts
@@ -137,9 +138,10 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
     No image is labelled `REPEATED` here, because that also depends on other videos.
     """
     scalars = survey.scalars
-    is_flat = scalars["contrast"] < settings.min_contrast
-    is_copy = timing.copies(scalars["step"], scalars["peak"], settings.min_motion)
-    is_frozen = _frozen(survey, is_copy, settings.min_motion)
+    limits = thresholds(settings)
+    is_flat = scalars["contrast"] < limits.min_contrast
+    is_copy = timing.copies(scalars["step"], scalars["peak"], limits.min_motion)
+    is_frozen = _frozen(survey, is_copy, limits.min_motion)
     is_copy &= ~is_frozen & ~survey.damaged
     begins = _begins_shot(survey, np.flatnonzero(~is_copy), is_flat)
     shot = np.cumsum(begins, dtype=np.int32)
@@ -180,7 +182,7 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
             labels[images][_doubtful(blends.fits[images], look.length)] = Label.DOUBTFUL
         _drop_short(shots, look, Label.SHORT)
         for run in list(shots.runs(Label.USABLE, look.images)):
-            _cut_where_uneven(shots, run, look.length, survey, settings.max_jitter)
+            _cut_where_uneven(shots, run, look.length, survey, limits.max_jitter)
         _drop_short(shots, look, Label.UNEVEN)
     return shots
 

@@ -9,6 +9,7 @@ from skimage.metrics import peak_signal_noise_ratio as psnr
 from benchmarks.excerpts import choose
 from pipelines.clips.corpora.source_clips import Frames, SourceClip
 from pipelines.clips.excerpts import choice, survey
+from pipelines.clips.excerpts.thresholds import Thresholds
 from pipelines.clips.places import Folder
 from pipelines.params import Excerpts
 from tests.pipelines.clips.excerpts.test_reading import LOSSLESS, excerpt
@@ -47,7 +48,7 @@ def pictures(chosen):
 def test_sharp_footage_keeps_its_size_and_the_manifest_has_its_measures(tmp_path):
     frames, about = excerpt(film(tmp_path / "a.mp4", pan()))
     assert frames.shape[1:3] == (256, 320) and about.parameters["conversions"] == []
-    assert about.parameters["sharpness"] > ALL.min_sharpness
+    assert about.parameters["sharpness"] > Thresholds.min_sharpness
     assert about.parameters["noise"] < 2 and about.parameters["blockiness"] < 0.15
 
 

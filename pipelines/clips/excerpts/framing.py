@@ -137,10 +137,10 @@ def sizes(
     measures = np.stack([quality.at_scale(measured, side / own) for side in sides], axis=1)
     sharpness, noise, blockiness = measures.transpose(2, 0, 1)
     at_full, in_doubt = (_LENIENT, 0) if own <= _FEW_EDGES else (1, _SURE)
-    limits = thresholds(settings)
-    needed = limits.min_sharpness * np.where(np.array(sides) < full, _MARGIN, at_full)
+    bounds = thresholds(settings)
+    needed = bounds.min_sharpness * np.where(np.array(sides) < full, _MARGIN, at_full)
     is_mostly_soft = needed > [quality.at_scale(of_video, side / own)[0] for side in sides]
     is_doubtful = is_fast[:, None] | is_mostly_soft
-    needed = np.maximum(needed, limits.min_sharpness * in_doubt * is_doubtful)
-    fails = [sharpness < needed, noise > limits.max_noise, blockiness > limits.max_blockiness]
+    needed = np.maximum(needed, bounds.min_sharpness * in_doubt * is_doubtful)
+    fails = [sharpness < needed, noise > bounds.max_noise, blockiness > bounds.max_blockiness]
     return Sizes(sides, measures, np.stack(fails, axis=-1) & (own >= _JUDGED))

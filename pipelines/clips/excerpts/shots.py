@@ -138,10 +138,10 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
     No image is labelled `REPEATED` here, because that also depends on other videos.
     """
     scalars = survey.scalars
-    limits = thresholds(settings)
-    is_flat = scalars["contrast"] < limits.min_contrast
-    is_copy = timing.copies(scalars["step"], scalars["peak"], limits.min_motion)
-    is_frozen = _frozen(survey, is_copy, limits.min_motion)
+    bounds = thresholds(settings)
+    is_flat = scalars["contrast"] < bounds.min_contrast
+    is_copy = timing.copies(scalars["step"], scalars["peak"], bounds.min_motion)
+    is_frozen = _frozen(survey, is_copy, bounds.min_motion)
     is_copy &= ~is_frozen & ~survey.damaged
     begins = _begins_shot(survey, np.flatnonzero(~is_copy), is_flat)
     shot = np.cumsum(begins, dtype=np.int32)
@@ -182,7 +182,7 @@ def find(survey: Survey, settings: Excerpts, limits: framing.Limits) -> Shots:
             labels[images][_doubtful(blends.fits[images], look.length)] = Label.DOUBTFUL
         _drop_short(shots, look, Label.SHORT)
         for run in list(shots.runs(Label.USABLE, look.images)):
-            _cut_where_uneven(shots, run, look.length, survey, limits.max_jitter)
+            _cut_where_uneven(shots, run, look.length, survey, bounds.max_jitter)
         _drop_short(shots, look, Label.UNEVEN)
     return shots
 

@@ -25,7 +25,7 @@ from torch import Tensor, nn
 from models.ada_ssr import AdaSSR
 from models.ada_tsr import AdaTSR
 from models.common.registry import Network, check_positive, create, register
-from models.common.weights import shipped
+from models.common.weights import compared, shipped
 
 
 @register("ada_vsr")
@@ -85,11 +85,17 @@ class AdaVSR(Network):
         return {"restored": self.ssr(between), "between": between}
 
 
+_ADAPTATION = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "estimated"}
 WEIGHTS = shipped(
     "ada_vsr_collage",
     "a232f39d0133ecce2fd13ae2eb1d945f319a43387c09b40ae7c6a7e0902fcdaf",
     "collage_short/aniso_x4_t2",
     "docs/systems.md",
     options={"tsr_channels": 16, "tsr_blocks": 2, "channels": 16, "blocks": 6},
-    adaptation={"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "estimated"},
+    adaptation=_ADAPTATION,
+) | compared(
+    "ada_vsr_compared",
+    "bd1f2091dec72f749b29a47f126d777243112edefbcb4ade154ad706efe5be07",
+    options={"blocks": 10, "channels": 16, "tsr_blocks": 2, "tsr_channels": 16},
+    adaptation=_ADAPTATION,
 )

@@ -14,7 +14,7 @@ from models.backbones.basicvsr import BasicVSRFeatures, feature_options
 from models.backbones.recurrent import RecurrentNetwork
 from models.common.blocks import upsampler_options
 from models.common.registry import Options, register
-from models.common.weights import basicsr, measured, openmmlab
+from models.common.weights import basicsr, compared, measured, openmmlab
 
 
 @register("basicvsr")
@@ -136,4 +136,8 @@ WEIGHTS = {
         "e9bf46ebb478abfc3002572ae67194f6b99fed5070262d75ec537f9b9df4477e",
         trained_on="vimeo90k/bd_x4",
     ),
-}
+} | compared(
+    "basicvsr_compared",
+    "bc320819614e4294450695804230e38ebc650eac9172063c6c436e717c6705bb",
+    options={"base": "bicubic", "blocks": 6, "channels": 16, "flow": "dis", "upsample_channels": 8},
+)

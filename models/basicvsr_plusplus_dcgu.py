@@ -8,7 +8,7 @@ from __future__ import annotations
 from models.backbones.any_scale import AnyScaleNetwork
 from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures
 from models.common.registry import register
-from models.common.weights import shipped
+from models.common.weights import compared, shipped
 from models.heads.dcgu_version1 import choose_head
 
 
@@ -67,17 +67,37 @@ _SMALL = {
     "flow": "dis",
 }
 
-WEIGHTS = shipped(
-    "basicvsr_plusplus_dcgu_collage",
-    "3634dc4754704fe926dba509eeafc18d2c8f954df10c099ec9aca7a7f71d3a8f",
-    "collage_short/any scale (1 to 4)",
-    "docs/systems.md",
-    options=_SMALL,
-    window=5,
-) | shipped(
-    "basicvsr_plusplus_dcgu_collage_v2",
-    "4bc0fe1f542064f73b32ceedd8f1da9548b8443606ca82442512e60454f1edd6",
-    "collage_short/any scale (1 to 4)",
-    "docs/systems.md",
-    options=_SMALL | {"search": "cosine", "clip_cell": True, "damping": 0.7},
+WEIGHTS = (
+    shipped(
+        "basicvsr_plusplus_dcgu_collage",
+        "3634dc4754704fe926dba509eeafc18d2c8f954df10c099ec9aca7a7f71d3a8f",
+        "collage_short/any scale (1 to 4)",
+        "docs/systems.md",
+        options=_SMALL,
+        window=5,
+    )
+    | shipped(
+        "basicvsr_plusplus_dcgu_collage_v2",
+        "4bc0fe1f542064f73b32ceedd8f1da9548b8443606ca82442512e60454f1edd6",
+        "collage_short/any scale (1 to 4)",
+        "docs/systems.md",
+        options=_SMALL | {"search": "cosine", "clip_cell": True, "damping": 0.7},
+    )
+    | compared(
+        "basicvsr_plusplus_dcgu_compared",
+        "90ad80d1a9a53b7cd2fa6760526f8b87fc0199a882558d3fcf11dff70ad9575d",
+        options={
+            "base": "bicubic",
+            "blocks": 1,
+            "channels": 12,
+            "clip_cell": True,
+            "damping": 0.7,
+            "flow": "dis",
+            "groups": 2,
+            "hidden": 16,
+            "neighbours": 9,
+            "outer_blocks": 1,
+            "search": "cosine",
+        },
+    )
 )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from models.backbones.dap import DAP
 from models.common.registry import register
-from models.common.weights import shipped
+from models.common.weights import compared, shipped
 
 
 @register("dap_64")
@@ -18,4 +18,15 @@ WEIGHTS = shipped(
     "collage_short/bi_x4",
     "docs/systems.md",
     options={"channels": 32, "encoder_channels": 16, "levels": 3, "base": "bicubic", "aided": True},
+) | compared(
+    "dap_64_compared",
+    "ad584032594afa3fd0a107e5bee1a2b1721d0e185f43d3f82aa80a1727ffb34b",
+    options={
+        "aided": True,
+        "base": "bicubic",
+        "blocks": 2,
+        "channels": 32,
+        "encoder_channels": 8,
+        "levels": 3,
+    },
 )

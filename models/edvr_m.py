@@ -8,7 +8,7 @@ from torch import Tensor
 
 from models.backbones import edvr
 from models.common.registry import Options, register
-from models.common.weights import basicsr, measured, openmmlab
+from models.common.weights import basicsr, compared, measured, openmmlab
 
 
 @register("edvr_m")
@@ -55,4 +55,15 @@ WEIGHTS = {
         reported=measured(reds4__bi_x4=(30.3430, 0.8664)),
         source=SOURCE,
     ),
-}
+} | compared(
+    "edvr_m_compared",
+    "749230861af483fee5c25de1d6c5c7e80c765958ca6aa6431f101a1a86487287",
+    options={
+        "base": "bicubic",
+        "channels": 16,
+        "extraction_blocks": 1,
+        "groups": 1,
+        "reconstruction_blocks": 2,
+        "upsample_channels": 8,
+    },
+)

@@ -53,7 +53,9 @@ class RDGLite(RDG):
         for alpha in self.skip_alphas:
             nn.init.ones_(alpha)
 
-    def step(self, frame: Tensor, state: State | None, **buffers: Tensor) -> tuple[Tensor, State]:
+    def step(  # type: ignore[override]  # it needs all the buffers that are optional in RDG
+        self, frame: Tensor, state: State | None, **buffers: Tensor
+    ) -> tuple[Tensor, State]:
         """See `OnlineNetwork`. The buffers are those of `forward`."""
         if self.zeroed:
             buffers = {name: torch.zeros_like(buffer) for name, buffer in buffers.items()}

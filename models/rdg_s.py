@@ -9,7 +9,7 @@ from torch import Tensor
 
 from models.backbones import rdg
 from models.common.registry import Options, register
-from models.common.weights import Published, measured, shipped
+from models.common.weights import Published, compared, measured, shipped
 
 
 @register("rdg_s")
@@ -41,4 +41,9 @@ WEIGHTS = {
         "docs/systems.md",
         options={"variant": "paper", "base": "bicubic"},
     ),
-}
+} | compared(
+    "rdg_s_compared",
+    "df5c733eb4dd953f6325c49431221166b4db3eef511d17a265f0a0dbf6f163a7",
+    options={"base": "bicubic", "channels": 8, "surfaces": False, "variant": "paper"},
+    prior={"backend": "dis"},
+)

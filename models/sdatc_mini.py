@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from models.common.registry import register
+from models.common.weights import compared
 from models.sdatc import MODULES, SDATC
 
 
@@ -68,3 +69,27 @@ class SDATCMini(SDATC):
         super().__init__(
             **{name: value for name, value in locals().items() if name not in ("self", "__class__")}
         )
+
+
+WEIGHTS = compared(
+    "sdatc_mini_compared",
+    "31ac68b5dba85707799925a6021c7c46fa3f6761d7f105d35c50581dcd438ca2",
+    options={
+        "aided": True,
+        "attention": [False, False],
+        "cfw_growth": 8,
+        "channels": [8, 8],
+        "control_channels": 8,
+        "control_multiples": [1, 1],
+        "dcm_blocks": 2,
+        "dcm_heads": 2,
+        "dcm_hidden": 8,
+        "groups": 4,
+        "head": 8,
+        "stage": "decoder",
+        "steps": 2,
+        "trailing": True,
+        "vae_channels": [8, 8, 16],
+    },
+    prior={"backend": "dis"},
+)

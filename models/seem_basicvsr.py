@@ -19,6 +19,7 @@ from models.common.blocks import run_in_batches
 from models.common.near_base import OwnInitialisation
 from models.common.priors import MASK_CHANNELS, check_prior
 from models.common.registry import check_booleans, register, unknown_name
+from models.common.weights import compared
 
 BRANCHES = {"both": ("backward", "forward"), "forward": ("forward",), "backward": ("backward",)}
 """The propagation directions that have SEEM, by the value of the option `branches`."""
@@ -162,3 +163,18 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork, OwnInitialisation):
         state = blocks(x + self.seem[f"{direction}_pre"](x, representation[:, t]))
         enhanced = state + self.seem[f"{direction}_post"](state, representation[:, t])
         return enhanced if self.propagate_enhanced else state, enhanced
+
+
+WEIGHTS = compared(
+    "seem_basicvsr_compared",
+    "73a58847fc0a00f200b21bc18036b3d70813d361f97def3fabb83c5ef30ea1b0",
+    options={
+        "aided": True,
+        "base": "bicubic",
+        "blocks": 6,
+        "channels": 16,
+        "flow": "dis",
+        "upsample_channels": 8,
+    },
+    prior={"backend": "felzenszwalb"},
+)

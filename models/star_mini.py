@@ -16,6 +16,7 @@ from models.common.base import BASES
 from models.common.blocks import pad_to_multiple
 from models.common.registry import Network, check_booleans, check_positive, register, unknown_name
 from models.common.resize import imresize_to
+from models.common.weights import compared
 from models.diffusion import chunks, noise
 from models.diffusion.colour import adain
 from models.diffusion.latent import check_widths
@@ -226,3 +227,21 @@ class STARMini(HintedSampler, Network):
         size = (4 * clip.shape[-2], 4 * clip.shape[-1])
         frames = self.upsample_hint(clip.flatten(0, 1), size)
         return pad_to_multiple(frames.unflatten(0, clip.shape[:2]), self._multiple)
+
+
+WEIGHTS = compared(
+    "star_mini_compared",
+    "5a53543f1c54205a1eeac82f5e39e606f92262d25e84a816d6be60e9642293a1",
+    options={
+        "aided": True,
+        "attention": [False, False],
+        "channels": [12, 12],
+        "frequency": "decoded",
+        "groups": 4,
+        "head": 12,
+        "hint": "bicubic",
+        "steps": 2,
+        "trailing": True,
+        "vae_channels": [8, 8, 16],
+    },
+)

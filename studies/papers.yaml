@@ -8,8 +8,8 @@ corpora:                          # HR clips; `vsr init DIR --footage VIDEOS` ma
     kind: parallax
     source: data/code/parallax.json
     seed: 0
-    height: 216
-    width: 384
+    height: 144
+    width: 256
     frames: 9
     clips: {train: 8, validation: 1, test: 4}
     rendered: {scale: 4}          # a renderer's LR frames and G-buffers, which the study `systems` tests on
@@ -23,4 +23,5 @@ comparisons:
     methods: [dcgu, seem, dap, rdg, ada_vsr, sdatc, star, basicvsr, edvr]
     corpus: parallax
     degradations: [bi_x4, bd_x4, aniso_x4, crf25_x4, bi_x4_t2]
+    training: {iterations: 50}    # the default is 150
     references: [bicubic, lite_clean]

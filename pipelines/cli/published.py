@@ -130,6 +130,10 @@ def _overview() -> Iterator[str]:
         name: catalogue.SHIPPED[name].purpose + " (the default)" * (name == default.DEFAULT)
         for name in catalogue.newest(catalogue.SHIPPED)
     }
+    compared = [name for name, use in shipped_rows.items() if use == catalogue.FOR_COMPARISONS]
+    for name in compared:
+        del shipped_rows[name]
+    shipped_rows[f"…_compared ({len(compared)})"] = catalogue.FOR_COMPARISONS
     by_purpose: dict[str, list[str]] = {}
     for network, purpose in catalogue.PURPOSES.items():
         first, *others = (

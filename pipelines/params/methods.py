@@ -40,6 +40,9 @@ from pipelines.params.protocols import Protocols
 PIPELINE = "pipeline"
 """The `network` of entries in `starts` that are pretrained diffusion pipelines."""
 
+IN_STEP = "in_step"
+"""The degradation of experiments that degrade HR crops in every training step."""
+
 SCRATCH = "scratch"
 """The `start` of experiments that begin with random weights."""
 

@@ -13,16 +13,13 @@ from pipelines.params import controls, faults
 from pipelines.params.comparisons.table import table
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Choice, Step, scale_range
-from pipelines.params.methods import SCRATCH, Profile
+from pipelines.params.methods import IN_STEP, SCRATCH, Profile
 from pipelines.params.priors import NO_PRIOR, FlowModel, FramesPrior, MaskModel
 from pipelines.params.side import GivenPrior
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.params import Baseline, Experiment, Params, Test
-
-IN_STEP = "in_step"
-"""The degradation of experiments that degrade HR crops in every training step."""
 
 MOST_STORES = 20
 """The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""

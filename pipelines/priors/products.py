@@ -94,6 +94,6 @@ def _packed(weight: Tensor) -> Tensor:
 
 
 def _apply(x: Tensor, weight: Tensor, bias: Tensor | None = None, gelu: bool = False) -> Tensor:
-    last = ("gelu", [], "none") if gelu else ("none", [], "")
+    last: tuple[str, list[float], str] = ("gelu", [], "none") if gelu else ("none", [], "")
     out: Tensor = torch.ops.mkldnn._linear_pointwise(x, weight, bias, *last)
     return out

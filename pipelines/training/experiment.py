@@ -14,10 +14,9 @@ from pipelines import networks
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.params import Experiment, Params, Profile, Training
 from pipelines.params.augmentation import Flip
-from pipelines.params.methods import SCRATCH, published_profile
+from pipelines.params.methods import IN_STEP, SCRATCH, published_profile
 from pipelines.params.overlaps import qualified
 from pipelines.params.own_code import OwnCode, entries_in
-from pipelines.params.references import IN_STEP
 from pipelines.priors import assignment
 from pipelines.restoring.prompts import tell
 from pipelines.support import layout

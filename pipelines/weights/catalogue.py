@@ -10,6 +10,11 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from pipelines.params.comparisons.table import table
+
+FOR_COMPARISONS = "comparisons of the small size to start from"
+"""The purpose of the weights that each method of a comparison has."""
+
 
 @dataclass(frozen=True)
 class Shipped:
@@ -66,6 +71,13 @@ SHIPPED = {
     ),
     "sdatc_lite": Shipped("compressed video, with added grain", "shipped", "sdatc_lite_1"),
     "star_lite": Shipped("real-world video, with added grain", "shipped", "star_lite_2"),
+    **{
+        method.small.weights: Shipped(
+            FOR_COMPARISONS, "initial_checkpoints", f"initial_{word}", exact=True
+        )
+        for word, method in table().methods.items()
+        if method.small.weights
+    },
 }
 """The shipped weights by name, the most useful first."""
 

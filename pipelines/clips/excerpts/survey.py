@@ -188,7 +188,7 @@ def _thinner(pixels: str) -> Callable[[av.VideoFrame, int, int], np.ndarray]:
         if pixels == "gray" and frame.format.name == "yuv420p":  # the usual case, four times faster
             plane = frame.planes[0]
             luma = np.frombuffer(memoryview(plane), np.uint8).reshape(plane.height, -1)
-            thinned = luma[:, : plane.width]
+            thinned: np.ndarray = luma[:, : plane.width]
             if columns != plane.width:
                 thinned = cv2.resize(thinned, (columns, rows), interpolation=cv2.INTER_NEAREST)
             is_full = frame.color_range == ColorRange.JPEG

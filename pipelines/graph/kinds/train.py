@@ -11,8 +11,8 @@ from pipelines.graph.kinds import guidance, held_out, shared
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import Params, Schedule
-from pipelines.params.methods import SCRATCH
-from pipelines.params.references import IN_STEP, MOST_STORES
+from pipelines.params.methods import IN_STEP, SCRATCH
+from pipelines.params.references import MOST_STORES
 from pipelines.support import layout
 
 _MOST_READS = MOST_STORES + held_out.MOST

@@ -64,27 +64,27 @@ parts:
 methods:
   dcgu:
     title: DCGU
-    small: {stages: [{method: basicvsr_plusplus_dcgu, profile: compared}]}
+    small: {stages: [{method: basicvsr_plusplus_dcgu, profile: compared}], weights: basicvsr_plusplus_dcgu_compared}
     published: {stages: [{method: basicvsr_plusplus_dcgu, profile: published}], part: spynet}
   seem:
     title: SEEM
-    small: {stages: [{method: seem_basicvsr, profile: compared}], prior: [sam]}
+    small: {stages: [{method: seem_basicvsr, profile: compared}], prior: [sam], weights: seem_basicvsr_compared}
     published:                  # the shares are those of the paper's steps
       stages: [{method: basicvsr, profile: published, share: 0.75}, {method: seem_basicvsr, profile: published, share: 0.25}]
       prior: [sam]
       part: spynet
   dap:
     title: DAP
-    small: {stages: [{method: dap_64, profile: compared}]}
+    small: {stages: [{method: dap_64, profile: compared}], weights: dap_64_compared}
     published: {stages: [{method: dap_128, profile: published}]}
   rdg:
     title: RDG
     note: motion from optical flow, no G-buffers
-    small: {stages: [{method: rdg_s, profile: compared}], prior: [raft]}
+    small: {stages: [{method: rdg_s, profile: compared}], prior: [raft], weights: rdg_s_compared}
     published: {stages: [{method: rdg, profile: video}], prior: [raft]}
   ada_vsr:
     title: Ada-VSR
-    small: {stages: [{method: ada_vsr, profile: compared}]}
+    small: {stages: [{method: ada_vsr, profile: compared}], weights: ada_vsr_compared}
     published:
       stages:
         - {method: ada_ssr, profile: published, share: 0.6}
@@ -96,21 +96,22 @@ methods:
       stages: [{method: sdatc_mini, profile: compared_denoiser, share: 0.8}, {method: sdatc_mini, profile: compared, share: 0.2}]
       prior: [raft]
       part: small_autoencoder
+      weights: sdatc_mini_compared
     published:
       stages: [{method: sdatc, profile: denoiser, share: 0.5}, {method: sdatc, profile: published, share: 0.5, from_latents: true}]
       prior: [raft]
       part: stable_diffusion
   star:
     title: STAR
-    small: {stages: [{method: star_mini, profile: compared}], part: small_autoencoder}
+    small: {stages: [{method: star_mini, profile: compared}], part: small_autoencoder, weights: star_mini_compared}
     published: {stages: [{method: star, profile: published}], part: venhancer}
   basicvsr:
     title: BasicVSR
-    small: {stages: [{method: basicvsr, profile: compared}]}
+    small: {stages: [{method: basicvsr, profile: compared}], weights: basicvsr_compared}
     published: {stages: [{method: basicvsr, profile: published}], part: spynet}
   edvr:
     title: EDVR
-    small: {stages: [{method: edvr_m, profile: compared, keeps: [clip_length]}]}
+    small: {stages: [{method: edvr_m, profile: compared, keeps: [clip_length]}], weights: edvr_m_compared}
     published:
       stages: [{method: edvr_l, profile: without_tsa, share: 0.5, keeps: [clip_length]}, {method: edvr_l, profile: published, share: 0.5, keeps: [clip_length]}]
 

@@ -11,9 +11,8 @@ from typing import Any
 from pipelines.params.comparisons.generated import Generated
 from pipelines.params.comparisons.schema import PAPERS, ComparedMethod, Comparison
 from pipelines.params.comparisons.table import Needs, Stage, table
-from pipelines.params.methods import SCRATCH
+from pipelines.params.methods import IN_STEP, SCRATCH
 from pipelines.params.priors import NO_PRIOR, names_in
-from pipelines.params.references import IN_STEP
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
 

@@ -23,9 +23,8 @@ from pipelines.params import (
 )
 from pipelines.params.base import HUB_NAME
 from pipelines.params.cells import prior_stages
-from pipelines.params.methods import PIPELINE
+from pipelines.params.methods import IN_STEP, PIPELINE
 from pipelines.params.priors import OwnPrior
-from pipelines.params.references import IN_STEP
 from pipelines.params.side import GivenPrior
 from pipelines.report.analysis import recipes as described
 from pipelines.report.analysis import tables

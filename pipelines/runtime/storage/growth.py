@@ -117,7 +117,7 @@ def _with_new_footage(
         VSRError: see `corpus_sizes.of_footage`.
     """
     chosen = _chosen_frames(root, name)
-    coming = {}
+    coming: dict[str, HrClip] = {}
     for whole in corpus_sizes.list_footage(root, corpus):
         names = [whole.name]
         if corpus.excerpts and whole.name in chosen:

@@ -10,9 +10,8 @@ from typing import Any
 from pydantic import PositiveInt
 
 from pipelines import params
-from pipelines.params.methods import SCRATCH
+from pipelines.params.methods import IN_STEP, SCRATCH
 from pipelines.params.priors import NO_PRIOR
-from pipelines.params.references import IN_STEP
 from pipelines.support.errors import VSRError
 from pipelines.tools.basicsr import (
     custom_code,

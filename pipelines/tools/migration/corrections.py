@@ -10,8 +10,8 @@ from pipelines.degradations.draw import all_steps
 from pipelines.graph.registry import schedules
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Experiment, Params, Schedule, Training
+from pipelines.params.methods import IN_STEP
 from pipelines.params.own_code import entries_in
-from pipelines.params.references import IN_STEP
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.support import layout

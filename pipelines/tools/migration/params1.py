@@ -10,8 +10,8 @@ from pathlib import Path
 from ruamel.yaml.comments import CommentedMap
 
 from pipelines import params
+from pipelines.params.methods import IN_STEP
 from pipelines.params.priors import NO_PRIOR
-from pipelines.params.references import IN_STEP
 from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
 from pipelines.workspace.yaml_editor import inline, replace

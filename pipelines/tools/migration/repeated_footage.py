@@ -9,7 +9,7 @@ from pipelines.graph.kinds import guidance, held_out
 from pipelines.graph.registry import schedules
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params, Training, overlaps
-from pipelines.params.references import IN_STEP
+from pipelines.params.methods import IN_STEP
 from pipelines.runtime.dvc import cells_file, lockfile
 from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.reuse.workspace import dvc_hash

@@ -59,7 +59,7 @@ def replace(root: Path, loaded: Params) -> None:
 def _misread(root: Path, name: str, corpus: Footage) -> dict[str, str]:
     """The reason for each excerpt whose video is decoded to other frames today."""
     reasons = misread_videos.reasons(readers.list_clips(corpus, root), corpus)
-    faults = {}
+    faults: dict[str, str] = {}
     for video in held_out.videos(root, name):
         if video.inherited and video.name in reasons:
             faults |= {

@@ -16,7 +16,7 @@ from pipelines.params import (
     Recipe,
     Training,
 )
-from pipelines.params.references import IN_STEP
+from pipelines.params.methods import IN_STEP
 from pipelines.support.errors import VSRError
 
 

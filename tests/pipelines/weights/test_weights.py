@@ -23,7 +23,7 @@ from pipelines.report.papers.citations import TEST_SETS
 from pipelines.support.errors import VSRError
 from pipelines.weights import REGISTRY, Weights, catalogue, checkpoint, find, resolve
 from pipelines.weights.registry import network_weights
-from pipelines.workspace import studies
+from pipelines.workspace import creation, studies, yaml_editor
 
 CONTENT = bytes(range(256)) * 5000
 
@@ -453,8 +453,15 @@ def test_the_overview_says_what_all_weights_are_for(vsr) -> None:
 @pytest.mark.parametrize("name", catalogue.SHIPPED)
 def test_shipped_weights_name_the_experiment_that_trains_them(vsr, name) -> None:
     shipped = catalogue.SHIPPED[name]
-    experiments = studies.shipped()[shipped.study].tree["experiments"]
-    assert experiments[shipped.experiment]["method"] == find(name).network
+    study = studies.shipped()[shipped.study].tree
+    if "comparisons" in study:
+        text = creation.params_of([shipped.study]).text
+        loaded = yaml_editor.check(params.ROOT, {Path("params.yaml"): text})
+        trained = loaded.experiments[shipped.experiment]
+        assert trained.method == find(name).network
+        assert loaded.profile_of(shipped.experiment).options == find(name).options
+    else:
+        assert study["experiments"][shipped.experiment]["method"] == find(name).network
     assert f"dvc repro train@{shipped.experiment}" in vsr("weights", name).out
 
 

@@ -35,7 +35,7 @@ def test_an_effect_is_the_difference_of_the_mean_scores(file):
 @pytest.mark.parametrize(("paper", "system"), list(zip(claims.PAPERS, SYSTEMS, strict=True)))
 def test_the_overview_has_each_verdict(paper, system):
     lines = claims.PAGE.read_text().splitlines()
-    (row,) = (line for line in lines if line.startswith(f"| [{system}]("))
+    (row,) = (line for line in lines if line.startswith(f"| {system} |"))
     file = claims._files()[claims.PAPERS.index(paper)]
     verdicts = {each.verdict for each in claims.findings(file)}
     assert all(verdict in row.split("|")[-2] for verdict in verdicts)

@@ -33,8 +33,8 @@ from pipelines.params import references
 from pipelines.params.degradations import step_classes
 from pipelines.params.protocols import OwnProtocol
 from pipelines.weights.registry import REGISTRY, network_weights
-from pipelines.workspace import studies
-from tests.support import choices
+from pipelines.workspace import creation, studies
+from tests.support import choices, guide
 
 ROOT = params.ROOT
 LISTED = subprocess.run(
@@ -43,7 +43,7 @@ LISTED = subprocess.run(
 PAGES = [name for name in LISTED if name.endswith(".md")]
 MANUAL = [page for page in PAGES if not page.startswith("tests/")]
 """The pages about today's release."""
-CONTINUES = {"docs/tutorial.md": "docs/first-hour.md", "docs/own-code.md": "docs/training.md"}
+CONTINUES = {"docs/own-code.md": "docs/training.md"}
 """The pages whose examples build on those of another."""
 NAMED = {
     "--study": "study",
@@ -181,7 +181,8 @@ def _names() -> dict[str, set[str]]:
         for name in tree.get(key) or ()
     }
     comparisons = {name for tree in trees for name in tree.get("comparisons") or ()}
-    networks = {*models.names(), "nearest", "tiny", "swinir", "recurrent"}
+    compared = {*params.load().experiments, "papers_mine"}
+    networks = {*models.names(), "nearest", "mine", "moving", "recurrent"}
     weights = {*REGISTRY, *network_weights()}
     return {
         "study": {study.name for study in shipped},
@@ -190,13 +191,13 @@ def _names() -> dict[str, set[str]]:
         | {"mine"},
         "target": tested
         | comparisons
-        | params.load().experiments.keys()
+        | compared
         | {"mine_tuned", "thumbnails", *yaml.safe_load(_text("dvc.yaml"))["stages"]},
         "network": networks,
         "weights": weights,
-        "weights or experiment": weights | tested | params.load().experiments.keys(),
+        "weights or experiment": weights | tested | compared,
         "network or weights": networks | weights,
-        "recipe": {*params.load().recipes, "vignette_x4"},
+        "recipe": {*params.load().recipes, "camera_x4"},
         "data set": set(DATASETS),
         "metric": {*METRICS, "mae"},
         "protocol": {*PROTOCOLS, *(part.name for part in PROTOCOLS["y"].parts())},
@@ -405,10 +406,28 @@ def _check_examples(blocks: Iterable[str]) -> None:
             _check_names("protocol", test.protocols)
 
 
-@pytest.mark.parametrize("page", [page for page in MANUAL if _blocks(page, "yaml")])
+@pytest.mark.parametrize(
+    "page", [page for page in MANUAL if page not in guide.PAGES and _blocks(page, "yaml")]
+)
 def test_yaml_examples_fit_the_schema(page: str) -> None:
     earlier = _blocks(CONTINUES[page], "yaml") if page in CONTINUES else []
     _check_examples([*earlier, *_blocks(page, "yaml")])
+
+
+def test_the_edits_of_the_guide_fit_the_schema(tmp_path: Path) -> None:
+    """One after the other, in one workspace."""
+    edits = [
+        step for page in guide.PAGES for step in guide.steps(page) if isinstance(step, guide.Edit)
+    ]
+    creation.create(tmp_path, creation.params_of(["papers"]).text)
+    for number, edit in enumerate(edits):
+        guide.apply(edit, tmp_path)
+        # The guide shows the comparison two pages before its corpus.
+        if any("footage:" in each.content for each in edits[: number + 1]):
+            params.load(tmp_path / "params.yaml")
+    assert {"papers_mine", "ablation_plain_seed2"} <= params.load(
+        tmp_path / "params.yaml"
+    ).experiments.keys()
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ def test_every_piece_runs_in_the_stage_check(tmp_path):
         if name == "recipes/methods.yaml":
             for method in entries.keys() & {"espcn", "recurrent"}:
                 trained |= dict.fromkeys(entries[method], method)
-    assert len(trained) >= 9 and {"distilled", "ramped"} <= trained.keys()
+    assert len(trained) >= 9 and {"distilled", "with_losses"} <= trained.keys()
 
     # The pages leave it to their reader to use the profiles, the degradation and the metric.
     common = {"corpus": "parallax", "degradation": "vignette_x4", "prior": "none"}

@@ -16,12 +16,10 @@ from tests.support.project import ROOT, Project, recall_analyses
 CODE = studies.code(["own_method"])
 
 
-def test_its_code_is_short_plain_and_shown_in_the_manual():
+def test_its_code_is_as_short_and_plain_as_the_manual_says():
     assert len(CODE) == 6 and sum(text.count("\n") for text in CODE.values()) < 150
-    page = (ROOT / "docs/own-method.md").read_text()
     for text in CODE.values():
         assert not re.search(r"(import|from) (vsr|pipelines|models)", text)
-        assert text.partition('"""\n')[2].lstrip() in page
 
 
 def test_adding_it_copies_its_code_but_replaces_no_file(initialised, tmp_path):

@@ -17,4 +17,10 @@ The stage `split` chooses the excerpts, and records them in `splits/<corpus>.jso
 | `splits.py` | puts videos into splits |
 | `reading.py` | decodes an excerpt, and converts it to square pixels in 8 bits |
 | `store_record.py` | keeps a sample of what was dropped, for the report's contact sheet |
+
+Workers share a long video in stretches, and the excerpts do not depend on their number.
+`.vsr/surveys/` keeps the measures of each frame, so that an edit or a new video decodes no other
+video again. It can be deleted. In the store's manifest, an excerpt's `parameters` have its first
+`frame`, its time in `seconds`, its `conversions`, and its worst `sharpness`, `noise` and
+`blockiness`.
 """

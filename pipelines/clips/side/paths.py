@@ -1,4 +1,9 @@
-"""Finds the files of a corpus's side information, and pairs them with the frames of each clip."""
+"""Finds the files of a corpus's side information, and pairs them with the frames of each clip.
+
+`{clip}` stands for a clip's name, its path, or a part of its path, so the frames in `rgb/beach`
+find `depth/beach`. `{frame}` stands for any text. In folders of frames, forward flow needs no file
+for the last frame, and backward flow and motion need none for the first.
+"""
 
 from __future__ import annotations
 

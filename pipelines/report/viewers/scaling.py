@@ -7,6 +7,10 @@ many independent votes the study is worth.
 Neither interval is "estimate ± standard error". When one method wins nearly every vote, the
 standard error in log-odds grows faster than the estimate, and 40 of 40 votes would look less
 certain than 32 of 40 (Hauck and Donner, JASA 72, 1977).
+
+In 500 simulated studies of each size, the 95 % intervals covered the truth in at least 93.4 %
+(`pytest -m long -s tests/pipelines/report/test_viewers.py`). The sizes were 2 or 4 methods, 10 or
+15 viewers, and 4 or 8 clips.
 """
 
 from __future__ import annotations

@@ -1,4 +1,23 @@
-"""Keeps the trainings and scores outdated that a corrected fault changes."""
+"""Keeps the trainings and scores outdated that a corrected fault changes.
+
+docs/upgrading.md lists the faults that release 0.11 corrects. The migration also outdates these
+results, if they are older than the release in front:
+
+- 0.10: Scores of a corpus with frames without detail, and trainings that selected their weights on
+  such frames.
+- 0.10: A training with a scheduler of timm that has `t_in_epochs: false`, whose learning rate never
+  moved.
+- 0.10: Tests of a network with a prior that it does not read. The entry gets `prior: none`, and its
+  training is kept.
+- 0.10: A corpus with names such as `Kimono_1920x1080_100.yuv`, whose count of frames was taken for
+  the frame rate.
+- 0.9: A training in which a group's learning rate rose towards `final_rate`. No shipped recipe is
+  among them.
+- 0.9: Tests of a network or metric of your own that keeps a state on `self`. A network is kept if a
+  short trial shows that the state changes no frame.
+- 0.8: The timings of networks.
+- 0.6: A corpus with EXR frames in other primaries than those of Rec. 709.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,35 @@
-"""Decides what a migration changes, without changing anything."""
+"""Decides what a migration changes, without changing anything.
+
+The changes are:
+
+- In `dvc.lock`, outputs count as made by the new code, under the stages' present names. A stage that
+  was outdated by its params or data stays outdated.
+- `params.yaml` gets the new keys and keeps your comments. If `git pull` replaced it, the trainings
+  and tests in `dvc.lock` are added back.
+- `recipes/` gains the shipped entries that it lacks; your values win.
+- `dvc.yaml` is replaced, keeping the stages, variables and plots that you added.
+- `cells.json` is written anew. Its `targets` keep the finished cells and splits that `params.yaml`
+  would leave out.
+- `networks/` gets your networks from `models/` of a clone whose code no longer runs. Imports of
+  `models.parts` are rewritten.
+- `splits/` is rewritten to match the ingested clips. It gains their digests, and loses unsound
+  excerpts.
+- `data/` loses `guides/` and the placeholders `trained/scratch`, `priors/none` and `lr/*/in_step`.
+- An interrupted training resumes, in its MLflow run; one of 0.1 starts again. A finished one can
+  still be made longer.
+- MLflow's runs stay current, so a server must be reachable while you migrate.
+
+From release 0.1 also:
+
+- `recipes` and `methods` move to `recipes/`, `guided` and `any_scale` to `experiments`, and masks
+  and flows to `data/priors/`.
+- Former defaults are written out, such as the optimiser and LTE's `clip_cell: false`.
+- Every method is tested under every degradation. Restoring, scoring and measuring run again; the
+  old results stay readable until then.
+- If `git pull` replaced `params.yaml`, the values in `dvc.lock` replace shipped ones of the same
+  name, and a profile that differs is added as `<profile>_v1`. The old embedded corpus has no
+  rendered clips, so experiments on those are removed.
+"""
 
 from __future__ import annotations
 

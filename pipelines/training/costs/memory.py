@@ -7,6 +7,10 @@ of kernels, the gaps between tensors or prefetched batches; `RESERVE` allows for
 The estimate is the sum of all weights with their gradients, Adam's moments and moving averages, and
 the peak of one sample at the recipe's largest scale. Validation is not counted. A user's loss
 counts like an L1 loss, and a user's optimiser like Adam.
+
+Each GPU holds the whole network. A trained parameter takes 16 bytes, and 4 more with a moving
+average. `VSR_TRAIN_SHARDED=1` divides only Adam's moments among the GPUs (stage 1 of ZeRO,
+arXiv:1910.02054). For a training in half precision, the estimate is too high.
 """
 
 from __future__ import annotations

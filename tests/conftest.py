@@ -73,7 +73,6 @@ LONGEST = (
     "test_pool.py",
     "test_shipped.py",
     "test_spandrel.py",
-    "test_tutorial.py",
 )
 """Modules that begin first where several processes share the tests, so that none of them is left
 for the end.

@@ -387,7 +387,7 @@ def test_the_shared_interpolator_is_named_once(tmp_path):
 @pytest.mark.slow
 def test_only_a_comparison_asks_for_the_weights_of_lpips(tmp_path, monkeypatch, caplog):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path / "none"))
+    monkeypatch.delenv("VSR_WEIGHTS", raising=False)
     by_hand = written(tmp_path, {})
     compared = comparison(tmp_path)
     by_hand.tests.corpora["parallax"] = compared.tests.corpora["parallax"]

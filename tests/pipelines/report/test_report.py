@@ -450,7 +450,7 @@ def test_published_figures_stand_beside_and_say_whether_they_compare(tmp_path: P
     path.write_text(json.dumps(same))
     again = tables.suite(chosen, "vid4", reading.load(root)).rows[1]
     beside = again.places[0].entries[0].published
-    assert beside is not None and beside.comparable and again.tag == ""
+    assert beside is not None and beside.comparable and "profile" not in again.tag
     tree, text = fabricated.page(chosen, root, tmp_path / "out")
     signs = {
         name: [small for small in tree.iter("small") if small.get("class") == name]

@@ -362,6 +362,8 @@ def test_published_weights_are_declared_validly() -> None:
         corpus, _, degradation = known.trained_on.partition("/")
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
+        elif name.endswith("_compared"):
+            assert (name, corpus) == (f"{network.name}_compared", "collage_compared")
         elif found.shipped and "lite" not in name:
             assert (name.removesuffix("_v2"), corpus) in (
                 (f"{network.name}_collage", "collage_short"),
@@ -375,7 +377,7 @@ def test_published_weights_are_declared_validly() -> None:
                 f"{network.name}_{corpus}"
             )
         assert (
-            degradation in recipes
+            set(degradation.split("+")) <= recipes.keys()
             or network.any_scale
             or (network.name[:3], degradation) == ("rdg", params.RENDERED)
         )

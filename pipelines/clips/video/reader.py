@@ -491,7 +491,7 @@ _BOXES = {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"moof", b"mfra"
           b"uuid", b"meta", b"pdin", b"pnot", b"ssix", b"prft", b"emsg", b"udta"}  # fmt: skip
 
 
-def _track_rank(stream: av.VideoStream) -> tuple[bool, bool, int]:
+def _track_rank(stream: av.VideoStream) -> tuple[bool, bool, bool, int]:
     """The higher this is, the better a track stands for its file.
 
     As in ffmpeg, the largest track wins, and the default one counts as five megapixels larger. But
@@ -500,8 +500,9 @@ def _track_rank(stream: av.VideoStream) -> tuple[bool, bool, int]:
     decoder = stream.codec_context
     pixels = decoder.width * decoder.height if decoder else 0
     is_default = bool(stream.disposition & av.stream.Disposition.default)
-    is_moving = stream.frames != 1 and not 0 < (stream.average_rate or 0) < 2
-    return decoder is not None, is_moving, pixels + 5_000_000 * is_default
+    is_slide_show = 0 < (stream.average_rate or 0) < 2
+    size = pixels + 5_000_000 * is_default
+    return decoder is not None, stream.frames != 1, not is_slide_show, size
 
 
 def _needs_earlier(packet: av.Packet, keyframe: av.Packet | None) -> bool:

@@ -40,8 +40,9 @@ class Schedule:
         They have the dtype and device of `like`, (N, …), and can be broadcast to it.
         """
         shape = (-1, *(1,) * (like.dim() - 1))
-        places = times.cpu()
-        return tuple(part[places].to(like).view(shape) for part in (self.alpha, self.sigma))  # type: ignore[return-value]
+        # The times stay on their device, as they have no values while operations are counted.
+        alpha, sigma = (part.to(like)[times].view(shape) for part in (self.alpha, self.sigma))
+        return alpha, sigma
 
 
 def scaled_linear(first: float = 0.00085, last: float = 0.012) -> Schedule:

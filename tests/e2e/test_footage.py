@@ -112,8 +112,8 @@ def test_one_folder_of_frames_is_divided_with_a_warning(tmp_path):
     said = run(tmp_path / "study", "dvc", "repro", "ingest@footage")
     assert "frames is divided by time into train, validation and test" in said
     store = Store(tmp_path / "study/data/hr/footage")
-    np.testing.assert_array_equal(list(store.frames("frames@000036")), shot(1, 45)[36:])
-    assert store.clip("frames@000036").attributes.split == "test"
+    np.testing.assert_array_equal(list(store.frames("frames@000037")), shot(1, 45)[37:44])
+    assert store.clip("frames@000037").attributes.split == "test"
     assert leaks._divided_splits(tmp_path / "study", "footage") == {"validation", "test"}
 
 

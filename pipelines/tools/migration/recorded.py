@@ -29,10 +29,17 @@ _TESTS = ("evaluate", "restore", "score")
 
 
 def tree_of(texts: Mapping[Path, str]) -> Tree:
-    """Parse the texts of params.yaml and the recipe files, keyed by path, into one `Tree`."""
-    return yaml.load(texts[PARAMS], yaml.CSafeLoader) | {
-        key: yaml.load(texts[file], yaml.CSafeLoader) for key, file in params.FILES.items()
-    }
+    """Parse the texts of params.yaml and the recipe files, keyed by path, into one `Tree`.
+
+    The sections that params.yaml leaves out are empty.
+    """
+    sections = ("corpora", "priors", "masks", "flows", "suites", *_NETWORKS)
+    tree: Tree = {section: {} for section in sections} | {"degradations": [], "tests": {}}
+    tree |= yaml.load(texts[PARAMS], yaml.CSafeLoader)
+    tree["tests"] = {"corpora": {}, "degradations": []} | tree["tests"]
+    for key, file in params.FILES.items():
+        tree[key] = yaml.load(texts[file], yaml.CSafeLoader)
+    return tree
 
 
 def made(entries: Entries) -> Tree:
@@ -124,7 +131,8 @@ def add_back(
             for name in names
             if name not in reduce(lambda part, key: part[key], keys, current)
         ]
-        texts[PARAMS] = yaml_editor.with_items(texts[PARAMS], keys, names)
+        if names:
+            texts[PARAMS] = yaml_editor.with_items(texts[PARAMS], keys, names)
     texts[PARAMS], removed = _without_rendered(texts[PARAMS])
     changes = {
         "added back from dvc.lock": added,
@@ -220,13 +228,14 @@ def _without_rendered(text: str) -> tuple[str, list[str]]:
     ]
     removed = [
         name
-        for name, each in document["experiments"].items()
+        for name, each in document.get("experiments", {}).items()
         if each["corpus"] in unrendered and each["degradation"] == params.RENDERED
     ]
     for name in removed:
         del document["experiments"][name]
-        for suite in (suite for suite in document["suites"].values() if name in suite["methods"]):
-            suite["methods"].remove(name)
+        for suite in document.get("suites", {}).values():
+            if name in suite["methods"]:
+                suite["methods"].remove(name)
     return yaml_editor.dump(document) if removed else text, [
         f"experiments.{name}" for name in removed
     ]

@@ -3,7 +3,7 @@
 import pytest
 import torch
 
-from pipelines.priors import sam_encoder
+from pipelines.priors import products, sam_encoder
 from tests.support.networks.tiny_sam import restless, sam2_parts
 
 
@@ -26,7 +26,8 @@ def test_the_embeddings_are_those_of_transformers(windows, top_down, monkeypatch
     network = restless(Sam2Model(Sam2Config(**parts)), 1).eval()
     pixels = torch.randn(2, 3, 64, 64)
     with torch.inference_mode(), limit_threads(1):
-        found = sam_encoder.Encoder(network)(pixels)
         expected = network.get_image_embeddings(pixels)
+        products.use_onednn(network)
+        found = sam_encoder.Encoder(network)(pixels)
     for ours, theirs in zip(found, expected, strict=True):
         torch.testing.assert_close(ours, theirs, rtol=0, atol=1e-4 * float(theirs.abs().max()))

@@ -30,7 +30,7 @@ from pipelines.training.restoration import Restoration
 GPUS = {24: "24 GB", 48: "48 GB (L40S)", 80: "80 GB (A100, H100)", 141: "141 GB (H200)"}
 """By their memory in GB."""
 
-SHORT = ("small", "fine_tuned", "frozen", "claims")
+SHORT = ("compared", "small", "fine_tuned", "frozen", "claims")
 """How the names of the profiles begin that train in minutes on a CPU."""
 
 CHECKED = (

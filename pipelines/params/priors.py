@@ -235,10 +235,7 @@ FlowModel = Raft | Dis
 Prior = Annotated[
     Sam | Felzenszwalb | Raft | Dis | OwnPrior | GivenPrior,
     Field(discriminator="backend"),
-    BeforeValidator(
-        prior_presets.expand,
-        json_schema_input_type=MaskModel | FlowModel | OwnPrior | GivenPrior | str,
-    ),
+    BeforeValidator(prior_presets.expand),
 ]
 """A model that computes a prior: masks (SAM, Felzenszwalb), flow (RAFT, DIS), or your own. With
 `backend: given`, the prior comes with the corpus instead. The name of a preset, such as `sam2_tiny`,

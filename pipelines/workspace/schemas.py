@@ -49,7 +49,14 @@ def _schemas() -> dict[Path, dict[str, Any]]:
     for key in "with", "without", "subject":  # one name stands for a list of it
         claim[key] = {"anyOf": [claim[key], claim[key]["items"]]}
     whole["properties"]["version"] = {"type": "integer", "minimum": 2, "maximum": params.VERSION}
-    whole["required"] = [key for key in whole["required"] if key not in params.FILES]
+    whole["required"] = [key for key in whole["required"] if key not in (*params.FILES, "tests")]
+    whole |= {"if": {"required": ["comparisons"]}, "else": {"required": ["tests"]}}
+    # A name stands for a whole entry: that of a preset, or of a method to compare.
+    name, preset = {"type": "string"}, {"type": "object", "required": ["preset"]}
+    priors = whole["properties"]["priors"]
+    priors["additionalProperties"] = {"anyOf": [priors["additionalProperties"], name, preset]}
+    methods = definitions["Comparison"]["properties"]["methods"]
+    methods["items"] = {"anyOf": [methods["items"], name]}
     recipes = {
         file: whole["properties"].pop(key) | {"$defs": definitions}
         for key, file in params.FILES.items()

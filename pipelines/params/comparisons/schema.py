@@ -43,13 +43,7 @@ class Comparison(Strict):
     """
 
     methods: Annotated[
-        list[
-            Annotated[
-                ComparedMethod,
-                BeforeValidator(_as_entry, json_schema_input_type=str | ComparedMethod),
-            ]
-        ],
-        Field(min_length=1),
+        list[Annotated[ComparedMethod, BeforeValidator(_as_entry)]], Field(min_length=1)
     ]
     """The methods to train: `dcgu`, `seem`, `dap`, `rdg`, `ada_vsr`, `sdatc`, `star`, `basicvsr`,
     `edvr`, another method of recipes/methods.yaml, or the name of your own network."""

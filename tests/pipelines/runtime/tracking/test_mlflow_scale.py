@@ -44,6 +44,7 @@ def filled(
     tree = fabricated.params().model_dump()
     tree["recipes"] |= {name: [{"op": "bicubic", "scale": 4}] for name in degradations}
     tree["degradations"] = tree["tests"]["degradations"] = degradations
+    tree["baselines"] |= dict.fromkeys(names, tree["baselines"]["bicubic"])
     tree["suites"]["first_look"] |= {"methods": list(names), "degradations": degradations}
     params = Params.model_validate(tree)
     with pytest.MonkeyPatch.context() as patch:

@@ -47,6 +47,11 @@ USABLE = 24
 
 def choose(paths: Sequence[Path], settings: Excerpts) -> list[Chosen]:
     """Choose the excerpts of some videos in this process, as the stage `split` does."""
+    return choice.choose(surveyed(paths), settings)
+
+
+def surveyed(paths: Sequence[Path]) -> list[tuple[SourceClip, survey.Survey]]:
+    """Decode and measure some videos in this process."""
     videos = []
     for path in paths:
         location = Video(Folder(path.parent), path.name)
@@ -54,7 +59,7 @@ def choose(paths: Sequence[Path], settings: Excerpts) -> list[Chosen]:
         pieces = [next(survey.Surveyor()(job)) for job in survey.jobs(location, outline)]
         clip = SourceClip(path.stem, "train", path.name, None, location)
         videos.append((clip, survey.Survey(outline, pieces.__getitem__)))
-    return choice.choose(videos, settings)
+    return videos
 
 
 @dataclass(frozen=True)

@@ -18,9 +18,8 @@ import av
 import cv2
 import numpy as np
 
-from pipelines.clips.corpora.source_clips import SourceClip, Video
-from pipelines.clips.excerpts import choice, survey
-from pipelines.clips.places import Folder
+from benchmarks.excerpts import surveyed
+from pipelines.clips.excerpts import choice
 from pipelines.params import Excerpts
 
 SETTINGS = Excerpts(frames=5, per_video=100)
@@ -46,13 +45,8 @@ def write_video(path: Path, frames: int, seed: int) -> None:
 
 def seconds(paths: Sequence[Path]) -> tuple[float, float]:
     """The CPU seconds to decode and measure some videos, and those to choose their excerpts."""
-    start, videos = time.process_time(), []
-    for path in paths:
-        location = Video(Folder(path.parent), path.name)
-        (outline,) = survey.outline(location)
-        pieces = [next(survey.Surveyor()(job)) for job in survey.jobs(location, outline)]
-        clip = SourceClip(path.stem, "train", path.name, None, location)
-        videos.append((clip, survey.Survey(outline, pieces.__getitem__)))
+    start = time.process_time()
+    videos = surveyed(paths)
     decoded = time.process_time()
     choice.choose(videos, SETTINGS)
     return decoded - start, time.process_time() - decoded

@@ -72,9 +72,7 @@ SHIPPED = {
     "sdatc_lite": Shipped("compressed video, with added grain", "shipped", "sdatc_lite_1"),
     "star_lite": Shipped("real-world video, with added grain", "shipped", "star_lite_2"),
     **{
-        method.small.weights: Shipped(
-            FOR_COMPARISONS, "initial_checkpoints", f"initial_{word}", exact=True
-        )
+        method.small.weights: Shipped(FOR_COMPARISONS, "initial_checkpoints", f"initial_{word}")
         for word, method in table().methods.items()
         if method.small.weights
     },

@@ -123,6 +123,17 @@ def pytest_timeout_set_timer() -> Generator[None, Any, Any]:
     return result
 
 
+def _keep_networks_folder() -> Iterator[None]:
+    """Undo what a command that runs in this process does: it points VSR_NETWORKS to its workspace."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("VSR_NETWORKS", os.environ.get("VSR_NETWORKS", ""))
+        yield
+
+
+networks_folder_of_module = pytest.fixture(_keep_networks_folder, scope="module", autouse=True)
+networks_folder_of_test = pytest.fixture(_keep_networks_folder, autouse=True)
+
+
 def _shared(variable: str, folder: str) -> Path:
     path = Path(os.environ.get(variable) or REPOSITORY.parent / "shared" / folder)
     if not path.is_dir():

@@ -214,7 +214,6 @@ def test_mistakes_in_params(vsr, tmp_path, monkeypatch):
     corpora = {"mine": {"kind": "pairs", "source": "mine", "hr": "GT", "lr": "LQ"}}
     workspace(tmp_path, corpora, {"theirs": {"results": "theirs"}}, ["bi_x4", "given"])
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("VSR_NETWORKS", "")
     assert "does not say which degradation its results belong to: add `degradation`" in error(
         vsr("repro")
     )

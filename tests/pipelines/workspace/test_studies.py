@@ -28,7 +28,6 @@ def root(initialised, tmp_path, monkeypatch):
     creation.create(tmp_path, creation.params_of([studies.STARTER]).text)
     recall_analyses(tmp_path)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("VSR_NETWORKS", "")  # commands set it
     return tmp_path
 
 

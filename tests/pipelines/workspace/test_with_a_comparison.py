@@ -27,7 +27,6 @@ def path(initialised, tmp_path, monkeypatch):
     shutil.copytree(initialised, tmp_path, dirs_exist_ok=True)
     creation.create(tmp_path, studies.named("papers").text)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("VSR_NETWORKS", "")  # commands set it
     return tmp_path / "params.yaml"
 
 

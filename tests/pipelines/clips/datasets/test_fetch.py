@@ -304,7 +304,6 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
     creation.create(tmp_path / "work", creation.params_of(["benchmark"]).text)
     recall_analyses(tmp_path / "work")
     monkeypatch.chdir(tmp_path / "work")
-    monkeypatch.setenv("VSR_NETWORKS", "")
     assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(
         vsr("repro", "--dry")
     )

@@ -59,6 +59,11 @@ def visit(page: Page, address: str, content: str) -> None:
     page.locator(content).first.wait_for(state="attached")
 
 
+def close_assistant(page: Page) -> None:
+    """Close the panel that MLflow opens on a browser's first visit."""
+    page.locator("[data-component-id='mlflow.assistant.chat_panel.close']").click()
+
+
 def save(page: Page, path: Path) -> None:
     """Save a screenshot as WebP, without MLflow's notice about shared views."""
     page.get_by_role("alert").get_by_role("button").last.click()
@@ -83,7 +88,7 @@ def main() -> None:
         if not {views.BEST, views.TRAININGS, SUITE} <= addresses.keys():
             raise VSRError("MLflow lacks the runs of the demo: run `make demo` first.")
         visit(page, addresses[views.BEST], ".ag-row")
-        page.locator("[data-component-id='mlflow.assistant.chat_panel.close']").click()
+        close_assistant(page)
         save(page, OUT.with_suffix(".webp"))
         visit(page, addresses[views.TRAININGS], ".scatterlayer .trace")
         save(page, OUT / "curves.webp")

@@ -10,7 +10,7 @@ Read `runs.py` first. The other files, by what they do:
 - one kind of run each: `stage_runs`, `priors`, `claims`, `viewers`, `report_run`
 - models: `models`, `model_files`, `model_download`, `registry`
 - keeping projects and git branches apart: `projects`, `membership`, `aliases`
-- what the stage `report` brings up to date: `mirror`, `rankings`, `crops`, `curves`
+- what the stage `report` brings up to date: `mirror`, `rankings`, `rank_page`, `crops`, `curves`
 - MLflow's web interface: `views`, `web`
 """
 

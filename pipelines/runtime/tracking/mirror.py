@@ -35,8 +35,9 @@ _STAGES = {
         layout.RESULTS + "/{name}/{corpus}/{degradation}",
         "{name}-{corpus}-{degradation}",
     ),
+    MEASUREMENTS: (layout.RESULTS + "/{name}/{corpus}/" + results.MEASURED, "{name}-{corpus}"),
 }
-"""For the experiments whose runs are in suites: the output and the key of a run's stage."""
+"""For each experiment of results: the output and the key of a run's stage."""
 
 
 def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list[str]:
@@ -164,8 +165,6 @@ def _log_training(stage: lineage.Stage, record: saved_network.Record, loaded: Pa
 
 def _is_known(records: Records, experiment: str, tags: Mapping[str, str]) -> bool:
     """Whether DVC's records in this workspace have the stage that logged the run with `tags`."""
-    if experiment not in _STAGES:
-        return False
     output, key = _STAGES[experiment]
     parts = {part: tags.get(f"vsr.{part}") for part in ("name", "corpus", "degradation")}
     for entry in records.with_output(output.format(**parts)):

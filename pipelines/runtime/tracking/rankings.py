@@ -23,10 +23,16 @@ from pipelines.report.analysis.gains import Gain
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.runtime import tracking
 from pipelines.runtime.branches import Branch
-from pipelines.runtime.tracking import crops, membership, model_registry, views
+from pipelines.runtime.tracking import crops, membership, model_registry, rank_page, views
 from pipelines.runtime.tracking.aliases import SuiteAlias
 from pipelines.runtime.tracking.encoding import valid_key
-from pipelines.runtime.tracking.stage_runs import EVALUATIONS, TITLE, appearance, metric_name
+from pipelines.runtime.tracking.stage_runs import (
+    COLOUR,
+    EVALUATIONS,
+    TITLE,
+    appearance,
+    metric_name,
+)
 from pipelines.runtime.tracking.views import Section, View
 
 DEGRADATION = "Degradation"
@@ -68,6 +74,7 @@ class _Table:
 
 
 def update(
+    report: tracking.Run,
     runs: Sequence[tuple[tracking.Run, Mapping[str, str]]],
     cells: Sequence[Cell],
     params: Params,
@@ -78,6 +85,7 @@ def update(
     Only what has changed is sent to MLflow.
 
     Args:
+        report: the run that gets the page of ranks.
         runs: the evaluations of this git branch, with their tags.
         cells: the results, from `results.current`.
 
@@ -94,6 +102,7 @@ def update(
     trained = summary.how_trained(params, cells, summary.summaries(params, cells))
     how_trained = {row.entrant.name: row for row in trained}
 
+    described: dict[Key, membership.Changes] = {}
     for run, tags in runs:
         key = tags["vsr.name"], tags["vsr.corpus"], tags["vsr.degradation"]
         if key not in results:
@@ -111,9 +120,39 @@ def update(
         wanted[SEEDS] = f"mean of {seeds}" if seeds > 1 else None
         wanted.update(crops.log(run, tags, cell))
         run.tag(membership.changed(tags, wanted))
+        described[key] = wanted
+    rankings = []
     for name, table in shown.items():
         standing = standings[table.metrics[0]]
         views.save_view(EVALUATIONS, name, _view(name, table, results, standing, entrants))
+        rankings.append(_ranking(name, table, standing, described))
+    rank_page.log(report, [rankings[0], *rankings[2:], rankings[1]])  # all results come last
+
+
+def _ranking(
+    name: str,
+    table: _Table,
+    standing: Mapping[Key, Gain],
+    described: Mapping[Key, membership.Changes],
+) -> rank_page.Ranking:
+    """A view's rows for the page of ranks, in the words of the tags that `described` has."""
+    metric = table.metrics[0]
+    rows: dict[str, list[rank_page.Row]] = {}
+    for key in table.rows:
+        if key not in standing or key not in described:
+            continue
+        method, corpus, degradation = key
+        tags = described[key]
+        row = rank_page.Row(
+            run=f"{method} {degradation}",
+            rank=tags[_rank_tag(metric)] or "",
+            method=tags.get(TITLE) or method,
+            gain=tags[_gain_tag(metric)] or "",
+            value=standing[key].over_reference or 0.0,
+            colour=tags.get(COLOUR) or "grey",
+        )
+        rows.setdefault(f"{corpus}: {tags[DEGRADATION]}", []).append(row)
+    return rank_page.Ranking(name, table.title, _gain_tag(metric), rows)
 
 
 def _training_tags(row: trainings.Row | None) -> membership.Changes:
@@ -267,7 +306,7 @@ def _view(
     standing: Mapping[Key, Gain],
     entrants: Lineup,
 ) -> View:
-    """Lay out a view. Its first columns fit a window of 1440 pixels beside MLflow's assistant."""
+    """Lay out a view. Its first columns fit a window of 1280 pixels beside MLflow's assistant."""
     params = entrants.params
     lead = table.metrics[0]
     corpora = list(dict.fromkeys(corpus for _, corpus, _ in table.rows))
@@ -281,11 +320,11 @@ def _view(
     columns = {views.param("corpus"): 80} if len(corpora) > 1 else {}
     wider = 8 * max(0, len(_label(lead)) - len("PSNR"))  # for the letters of a longer label
     columns |= {
+        views.tag(TITLE): 140,
         views.tag(DEGRADATION): 130,
         views.tag(_rank_tag(lead)): 82 + wider,
         views.tag(_gain_tag(lead)): 128 + wider,
         views.tag(MINIATURE): 76,
-        views.tag(TITLE): 310,
     }
     if any(standing[key].seeds > 1 for key in table.rows if key in standing):
         columns[views.tag(SEEDS)] = 90
@@ -315,4 +354,4 @@ def _view(
         sections = [of_gains, of_crops, of_scores, of_sizes]
     else:  # bicubic was not tested
         sections = [of_scores, of_crops, of_sizes]
-    return View(table.where, columns, views.tag(_ROW + name), sections, name_width=144)
+    return View(table.where, columns, views.tag(_ROW + name), sections, name_width=130)

@@ -12,10 +12,9 @@ from pipelines.params import Params, workspace
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.branches import Branch
 from pipelines.runtime.tracking import membership, model_registry, models
+from pipelines.runtime.tracking.rank_page import REPORTS
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, METHODS, cost_metrics, suite_tag
 from pipelines.support import layout
-
-REPORTS = "vsr/reports"
 
 
 def report(folder: Path, cells: list[Cell], params: Params) -> None:
@@ -61,7 +60,7 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     _update_evaluations(evaluations, cells, params, branch, model_ids, verdicts)
     # A queued experiment replaces no result, so it must not change the ranks of the workspace's.
     if not experiments.is_copy(workspace()):
-        rankings.update(evaluations, cells, params, branch)
+        rankings.update(run, evaluations, cells, params, branch)
     run.finish("FINISHED")
     earlier_reports = tracking.find_runs(REPORTS)
     earlier_reports.pop(run, None)

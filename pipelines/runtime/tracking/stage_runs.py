@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines.clips.store import MANIFEST
-from pipelines.clips.video.images import read_picture
 from pipelines.evaluation import metrics, results
 from pipelines.evaluation.results import Cost, Result, Timing
 from pipelines.graph.registry import schedules
@@ -44,8 +43,6 @@ MAX_METRICS = 40
 
 _COSTS = 9
 """The number of metrics reserved for a method's cost, see `cost_metrics`."""
-
-_SAMPLES = ("lr", "restored", "truth")
 
 
 def training(record: Record, inputs: Mapping[str, str], params: Params) -> tracking.Run:
@@ -190,10 +187,9 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
     )
     run.metrics(0, _values(result))
     for clip in list(results.samples(folder).values())[:1]:  # the report has the others
-        # Footage may have no ground truth.
-        candidates = [clip / f"{name}.png" for name in _SAMPLES]
-        files = [file for file in candidates if file.exists()]
-        run.images(0, {f"{corpus}/{clip.name}/{file.stem}": read_picture(file) for file in files})
+        from pipelines.runtime.tracking import crops  # slow to import; trainings do not need it
+
+        run.images(0, {"frame": crops.whole_frames(clip)})
     table = stage.work / "clips.csv"
     _clips(result).to_csv(table, index=False)
     run.artifact(table)

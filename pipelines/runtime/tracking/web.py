@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager
 from http.client import HTTPConnection, HTTPException
 
 from pipelines.runtime import branches
-from pipelines.runtime.tracking import views
+from pipelines.runtime.tracking import rank_page, views
 from pipelines.runtime.tracking.connection import uri
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.support.errors import VSRError
@@ -23,7 +23,8 @@ _HOST = "127.0.0.1"
 def addresses(server: str) -> dict[str, str]:
     """The full address of each view that has runs by its name, with the one to open first.
 
-    That is the view of the best methods; before the first report, that of the trainings.
+    That is the view of the best methods; before the first report, that of the trainings. The page
+    of `rank_page` comes second.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
@@ -36,6 +37,9 @@ def addresses(server: str) -> dict[str, str]:
     last = [views.name_on(views.TRAININGS, branch), views.TRAININGS]
     others = [name for name in fragments if name not in (*first, *last)]
     names = [name for name in (*first, *others, *last) if name in fragments]
+    if ranks := rank_page.address():
+        fragments[rank_page.NAME] = ranks
+        names.insert(1, rank_page.NAME)
     return {name: f"{server}/{fragments[name]}" for name in names}
 
 

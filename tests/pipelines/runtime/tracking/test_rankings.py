@@ -20,7 +20,7 @@ from PIL import Image, ImageColor
 from docs.mlflow import screenshots
 from pipelines.evaluation import results
 from pipelines.params import ROOT, Params
-from pipelines.report.analysis import colours
+from pipelines.report.analysis import colours, titles
 from pipelines.runtime import experiments, tracking
 from pipelines.runtime.tracking import crops, tracked, web
 from tests.support import choices, fabricated
@@ -125,6 +125,7 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
         assert run.metrics["gain/lpips_alex"] == pytest.approx(lpips[method] - lpips["bicubic"])
         rank = by_psnr.index(method) + 1 if method in TRAINED else None
         assert run.metrics.get("rank/psnr") == rank
+        assert (run.tags["Miniature"] == "yes") == (method in MINIATURES)
     muon = shown["basicvsr_muon"].tags
     assert (muon["Initial checkpoint"], muon["Steps"]) == ("scratch", "500")
     assert muon["Budget"].startswith("other steps")
@@ -224,6 +225,22 @@ _VISIBLE_ROWS = """() => {
 }"""
 
 
+LAPTOP = {"width": 1280, "height": 900}
+
+
+def run_names(page) -> list[str]:
+    page.locator(".ag-row a").first.wait_for()
+    return [row["name"] for row in page.evaluate(_VISIBLE_ROWS)]
+
+
+def lasting_rows(page, view: str) -> list[tuple[str, str, str]]:
+    """The run's name, rank and gain in each row of a table on the page of ranks."""
+    rows = page.frame_locator("iframe").locator(f"#{view} tr[title]")
+    rows.first.wait_for()
+    read = "rows => rows.map(row => [row.title, row.cells[0].innerText, row.cells[2].innerText])"
+    return [tuple(row) for row in rows.evaluate_all(read)]
+
+
 def as_css(colour: str) -> str:
     return f"rgb{ImageColor.getrgb(colour)}"
 
@@ -261,7 +278,7 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
             time.sleep(0.1)
         lines = [line.split() for line in log.read_text().splitlines() if "http://" in line]
         printed = {name.rstrip(":"): address for name, address in lines}
-        assert list(printed) == ["Open", "all-results", "mine", "training-curves"]
+        assert list(printed) == ["Open", "lasting-ranks", "all-results", "mine", "training-curves"]
         assert opened.read_text() == printed["Open"]
 
         listed = [name for name in params.tests.degradations if name in DEGRADATIONS]
@@ -272,30 +289,63 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
         }
         for view, expected in tables.items():
             with screenshots.new_profile(browser) as page:
+                page.set_viewport_size(LAPTOP)
                 screenshots.visit(page, printed[view], ".ag-row [col-id='tags.`Method`']")
                 page.get_by_text("MLflow Assistant").first.wait_for()  # it narrows the table
                 page.wait_for_function(_HAS_WIDTHS)
                 page.screenshot(path=tmp_path / f"{view}.png")
                 rows = page.evaluate(_VISIBLE_ROWS)
+                # MLflow then drops the view's columns, but keeps its rows and their order.
+                page.reload()
+                names = [row["name"] for row in rows]
+                assert run_names(page)[: len(names)] == names
+                if view == "Open":
+                    # Beside the assistant, MLflow would put a run's tags above its description.
+                    screenshots.close_assistant(page)
+                    page.locator(".ag-row a").first.click()
+                    crop = page.locator("img[src*='crop.png']")
+                    page.wait_for_function("image => image.naturalWidth", arg=crop.element_handle())
+                    page.screenshot(path=tmp_path / "run.png")
+                    box = crop.bounding_box()
+                    assert box["y"] + box["height"] < LAPTOP["height"]
+                    page.go_back()
+                    assert run_names(page) == names
             found = [
                 (r["name"], r["tags.`PSNR rank`"], r["tags.`PSNR over bicubic`"]) for r in rows
             ]
-            assert found == expected[:14], view
+            assert found == expected[: max(12, len(found))], view
             words = defaultdict(set)
             for row in rows:
                 method, degradation = row["name"].split()
                 assert row["colour"] == colour_of[method]
-                assert (row["tags.`Miniature`"] == "yes") == (method in MINIATURES), row
+                title = titles.of_method(params, method) or method
+                assert row["tags.`Method`"].startswith(title[:14]), row
                 words[degradation].add(row["tags.`Degradation`"])
             assert words["crf25_x4"] == {"x264 at CRF 25, ×4"}
 
         with screenshots.new_profile(browser) as page:
+            page.set_viewport_size(LAPTOP)
+            screenshots.visit(page, printed["lasting-ranks"], "iframe")
+            page.reload()
+            assert lasting_rows(page, "mine") == tables["mine"]
+            page.screenshot(path=tmp_path / "lasting.png")
+            page.get_by_role("tab", name="Overview").click()
+            page.locator("iframe").wait_for(state="detached")
+            page.go_back()
+            assert lasting_rows(page, "best-three") == tables["Open"]
+            assert lasting_rows(page, "all-results") == tables["all-results"]
+
+            screenshots.visit(page, printed["training-curves"], ".scatterlayer .js-line")
+            page.reload()
+            page.locator(".scatterlayer .js-line").first.wait_for(state="attached")
             screenshots.visit(page, printed["training-curves"], ".scatterlayer .js-line")
             assert sorted(row["name"] for row in page.evaluate(_VISIBLE_ROWS)) == sorted(TRAINED)
             strokes = styles(page, ".scatterlayer .js-line", "stroke")
             assert set(strokes) == {colour_of[name] for name in TRAINED}
 
             screenshots.visit(page, printed["mine"] + screenshots.CHARTS, ".barlayer .point")
+            page.wait_for_timeout(1000)
+            page.screenshot(path=tmp_path / "charts.png")
             first_chart = ".barlayer >> nth=0"
             from_the_bottom = [name.split() for name, _, _ in reversed(tables["mine"])]
             fills = styles(page, f"{first_chart} >> .point path", "fill")

@@ -147,15 +147,17 @@ def test_a_repeated_evaluation_is_one_run(client: MlflowClient, tmp_path: Path) 
     assert table.psnr.tolist() == [
         clip.metrics["psnr"] for scores in cell.protocols.values() for clip in scores.clips.values()
     ]
-    (restored,) = (
+    (frame,) = (
         file.path
         for file in client.list_artifacts(run.info.run_id, "images")
-        if "~restored+step+0+" in file.path and file.path.endswith(".png")
+        if file.path.endswith(".png")
     )
-    logged = read_picture(Path(client.download_artifacts(run.info.run_id, restored, str(tmp_path))))
-    assert np.array_equal(
-        logged, read_picture(next(iter(cell.samples().values())) / "restored.png")
-    )
+    logged = read_picture(Path(client.download_artifacts(run.info.run_id, frame, str(tmp_path))))
+    samples = next(iter(cell.samples().values()))
+    restored, truth = (read_picture(samples / f"{name}.png") for name in ("restored", "truth"))
+    height, width = truth.shape[:2]
+    assert np.array_equal(logged[-height:, :width], restored)
+    assert np.array_equal(logged[-height:, -width:], truth)
 
 
 def test_a_run_never_has_too_many_metrics() -> None:

@@ -29,6 +29,7 @@ docker:
     - --env AWS_DEFAULT_REGION=${AWS_DEFAULT_REGION}
   head_run_options:
     - --env VSR_GPUS=8 # a stage with a network asks the autoscaler for up to this many
+    - --env MLFLOW_TRACKING_URI=${MLFLOW_TRACKING_URI} # empty without a server
   worker_run_options:
     - --env NVIDIA_VISIBLE_DEVICES=all # Ray only selects NVIDIA's runtime, which passes no GPU without it
 

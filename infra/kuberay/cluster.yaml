@@ -27,7 +27,9 @@ spec:
         containers:
           - name: ray-head
             image: REGISTRY/vsr:TAG
-            env: [{name: VSR_GPUS, value: "8"}] # a stage with a network asks the autoscaler for up to this many
+            env:
+              - {name: VSR_GPUS, value: "8"} # a stage with a network asks the autoscaler for up to this many
+              - {name: MLFLOW_TRACKING_URI, value: "http://MLFLOW:5000"} # its user and password go into `vsr-keys`
             envFrom: [{secretRef: {name: vsr-keys}}]
             ports:
               - {containerPort: 6379, name: gcs-server}

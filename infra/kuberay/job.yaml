@@ -1,5 +1,5 @@
-# A job that runs `vsr repro` in a clone on the head node's volume, for schedules and CI with kubectl; from your own machine use `vsr submit`.
-# `/shared/vsr` is the clone, with a DVC remote configured.
+# A job that runs a workspace from S3 or from git, for schedules and CI with kubectl; from your own machine use `vsr submit`.
+# The workspace needs a default DVC remote in its .dvc/config.
 apiVersion: ray.io/v1
 kind: RayJob
 metadata:
@@ -7,8 +7,8 @@ metadata:
 spec:
   clusterSelector: {ray.io/cluster: vsr}
   submissionMode: HTTPMode # no extra pod for submitting
-  entrypoint: bash -c 'cd /shared/vsr && export PYTHONPATH=/shared/vsr && python -m pipelines.cli repro --pull --jobs 4; made=$?; dvc push --run-cache && exit $made'
+  entrypoint: vsr repro --pull --push
+  # From git, give the ZIP file of a commit: https://github.com/OWNER/STUDY/archive/COMMIT.zip
   runtimeEnvYAML: |
-    env_vars:
-      RAY_JOB_STOP_WAIT_TIME_S: "60"
+    working_dir: s3://BUCKET/study-COMMIT.zip
   backoffLimit: 0 # a job that has ended stays so: to resume, `kubectl delete rayjob vsr-repro` and apply this file again

@@ -136,7 +136,7 @@ IN_PROCESS = switch("VSR_IN_PROCESS", default=False)
 # The git branch whose aliases and runs a report updates in MLflow; by default the one that is
 # checked out. Set it on a detached HEAD, as in CI.
 BRANCH = Setting("VSR_BRANCH", None, str)
-# On a cluster's head: the folder in which submitted jobs run.
+# On a cluster's head: the folder in which submitted jobs run, or keep their checkpoints.
 JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)  # `runtime/job.py` cannot import it, and repeats it
 
 # The processes of a training; by default one per GPU while more GPUs shorten a step, else one.

@@ -9,6 +9,7 @@ import re
 import string
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,7 @@ FILLED = {
     "VSR_SUBNET": "subnet-1",
     "VSR_SECURITY_GROUP": "sg-1",
     "VSR_EFS": "fs-1",
+    "MLFLOW_TRACKING_URI": "http://tracker:5000",
 }
 
 
@@ -206,7 +208,8 @@ def test_the_kubernetes_cluster_is_not_exposed() -> None:
         assert all(source["podSelector"]["matchLabels"] for source in rule["from"])
     for group in (spec["headGroupSpec"], *spec["workerGroupSpecs"]):
         for container in group["template"]["spec"]["containers"]:
-            assert {each["name"] for each in container.get("env", [])} <= {"VSR_GPUS"}
+            names = {each["name"] for each in container.get("env", [])}
+            assert names <= {"VSR_GPUS", "MLFLOW_TRACKING_URI"}
             assert container["envFrom"] == [{"secretRef": {"name": "vsr-keys"}}]
 
 
@@ -224,7 +227,7 @@ def test_kuberay_accepts_the_job() -> None:
         "InteractiveMode",
         "SidecarMode",
     )
-    assert yaml.safe_load(job["spec"]["runtimeEnvYAML"])["env_vars"]
+    assert yaml.safe_load(job["spec"]["runtimeEnvYAML"])["working_dir"].endswith(".zip")
 
 
 # ---------------------------------------------------------------- all of them
@@ -237,11 +240,12 @@ def test_the_image_has_the_versions_that_are_tested() -> None:
         "--constraint /tmp/constraints.txt --requirement /tmp/requirements.txt" in text
         and "RAY_AUTH_MODE=token" in text
     )
-    copied = re.search(r"^COPY (.+) /tmp/$", text, re.MULTILINE)
-    ignored = (INFRA / "image" / "Dockerfile.dockerignore").read_text().splitlines()
-    assert copied and {f"!{name}" for name in copied[1].split()} | {"*"} == {
-        line for line in ignored if not line.startswith("#")
-    }
+    wheel = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"]
+    wheel = wheel["targets"]["wheel"]
+    ignored = (INFRA / "image" / "Dockerfile.dockerignore").read_text()
+    context = [Path(name) for name in re.findall(r"^!(.+)", ignored, re.MULTILINE)]
+    for name in *wheel["packages"], *wheel["force-include"]:
+        assert any(map(Path(name).is_relative_to, context)), name
     assert "\nUSER ray\n" in text
 
 
@@ -268,7 +272,7 @@ def test_the_clusters_ask_for_all_their_gpus_and_pass_them_to_containers(
         spec["headGroupSpec"]["template"]["spec"]["containers"],
         spec["workerGroupSpecs"],
     )
-    assert head["env"] == [{"name": "VSR_GPUS", "value": str(workers["maxReplicas"])}]
+    assert {"name": "VSR_GPUS", "value": str(workers["maxReplicas"])} in head["env"]
 
 
 def test_the_index_links_every_folder_and_names_the_forwarded_variables() -> None:

@@ -15,7 +15,8 @@ Trainings go through `trainer.py`:
 
 - `failures.py` decides whether to try again after the workers have stopped.
 - `stalls.py` says where a worker stands if it makes no step.
-- `checkpoint_copies.py` copies checkpoints to object storage.
+- `checkpoint_copies.py` copies checkpoints to object storage. `job_folder.py` keeps them when Ray
+  gives a job a new folder.
 - `training_log.py` carries progress and curves to the driver. `outbox.py` keeps the curves while
   MLflow does not answer.
 

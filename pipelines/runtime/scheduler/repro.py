@@ -37,6 +37,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, dvc_lock, lockfile, sources, workspace_lock
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
 from pipelines.runtime.hooks import report_state
+from pipelines.runtime.ray import job_folder
 from pipelines.runtime.resources import OWN_CLUSTER
 from pipelines.runtime.scheduler import data_checks, readiness, traits, unscored
 from pipelines.runtime.scheduler.display import CACHED, LineDisplay, display
@@ -134,6 +135,7 @@ def repro(
         lock = -1
         if not dry:
             lock = stack.enter_context(workspace_lock.hold(root, " ".join(["vsr repro", *targets])))
+            stack.enter_context(job_folder.outlasting(root, push))
             if os.environ.get("RAY_ADDRESS") and not forked_python():
                 stack.enter_context(with_items(os.environ, {settings.SEND_CODE.name: "1"}))
             if not (root / lockfile.LOCK).exists():  # it can start up while DVC reads the stages

@@ -6,6 +6,7 @@ import logging
 import os
 import sys
 from dataclasses import replace
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -63,8 +64,14 @@ def submit(
         print(f"sent, although untracked: {', '.join(submission.untracked)}", flush=True)
     if new and (secrets := sent.not_forwarded()):
         print(f"not sent, must be set on the cluster: {', '.join(secrets)}", flush=True)
+    say = partial(print, flush=True)
     try:
-        state, lock = submitting.follow(client, name, root, lambda line: print(line, flush=True))
+        try:
+            state, lock = submitting.follow(client, name, root, say)
+        except submitting.LibrariesMissing as missing:
+            say(f"{name}: {missing}, so Ray installs this machine's. That can take minutes.")
+            name = submitting.restart_with_libraries(client, submission, name, missing.ray)
+            state, lock = submitting.follow(client, name, root, say)
     except KeyboardInterrupt:
         if sys.stdin.isatty() and not typer.confirm(f"\nLeave {name} running?", default=True):
             submitting.stop(client, name)

@@ -1,12 +1,13 @@
 """The script that a submitted job runs on the cluster, as `python job.py`.
 
 Its folder contains job.json, commit.pack, changes.diff if there are uncommitted edits, and
-code.zip if the workspace has no code of its own. It uses only the standard library, since it checks
-out the project itself.
+code.zip if the workspace has no code of its own. It uses only the standard library and
+`packaging`, which Ray has, since it checks out the project itself.
 
-It checks out the commit, downloads results that the DVC remote already has, reproduces the rest,
-uploads each stage when it ends, and prints the new dvc.lock as its last line. The secrets that this
-needs are in the environment of the cluster.
+It first checks the versions of Python, Ray and the libraries. It then checks out the commit,
+downloads results that the DVC remote already has, reproduces the rest, uploads each stage when it
+ends, and prints the new dvc.lock as its last line. The secrets that this needs are in the
+environment of the cluster.
 """
 
 from __future__ import annotations
@@ -14,19 +15,28 @@ from __future__ import annotations
 import base64
 import json
 import os
+import platform
 import signal
 import subprocess
 import sys
 import zipfile
 import zlib
+from importlib import metadata
 from pathlib import Path
 from types import FrameType
+from typing import Any
+
+from packaging.requirements import Requirement
+from packaging.specifiers import SpecifierSet
 
 RESULT = "dvc.lock:"
 """The prefix of the last line of a job's log, which carries the compressed dvc.lock."""
 
 OWN_CODE = "own-code.lock:"
 """The prefix of the line before `RESULT`, which lists the files that the user's code has opened."""
+
+LACKS = "libraries:"
+"""The prefix of a job's only line if libraries are missing; their names and Ray's version follow."""
 
 COMMIT = "commit.pack"
 """Git's objects of the commit and its files, without any earlier commit."""
@@ -39,6 +49,12 @@ _UNPACKED = Path(".vsr/code")
 def main(package: Path) -> int:
     """Run the job whose files are in the folder `package`; returns the exit status."""
     job = json.loads((package / "job.json").read_text())
+    if fault := _version_fault(job):
+        print(f"error: {fault}")
+        return 1
+    if lacking := _lacking_libraries(job):
+        print(LACKS, json.dumps({"names": lacking, "ray": metadata.version("ray")}))
+        return 1
     home = Path(os.environ.get("VSR_JOBS") or "~/vsr-jobs").expanduser().resolve()
     root = home / job["key"]
     if not root.is_dir():
@@ -63,6 +79,34 @@ def main(package: Path) -> int:
             print(OWN_CODE, pack((root / "own-code.lock").read_bytes()), flush=True)
         print(RESULT, pack((root / "dvc.lock").read_bytes()), flush=True)
     return status
+
+
+def _version_fault(job: dict[str, Any]) -> str | None:
+    """Say why this Python or Ray cannot run the job. Unlike libraries, no job can replace them."""
+    (ray,) = (each for each in map(Requirement, job["requirements"]) if each.name == "ray")
+    for name, found, allowed in (
+        ("Python", platform.python_version(), SpecifierSet(job["python"])),
+        ("Ray", metadata.version("ray"), ray.specifier),
+    ):
+        if not allowed.contains(found, prereleases=True):
+            return (
+                f"the cluster has {name} {found}, but vsr needs {name} {allowed}: start it with "
+                f"such a version, like the {job['submitter'][name]} of your machine."
+            )
+    return None
+
+
+def _lacking_libraries(job: dict[str, Any]) -> list[str]:
+    """The names of the required libraries that are missing here, or have an unsuitable version."""
+    lacking = []
+    for each in map(Requirement, job["requirements"]):
+        try:
+            fits = each.specifier.contains(metadata.version(each.name), prereleases=True)
+        except metadata.PackageNotFoundError:
+            fits = False
+        if not fits:
+            lacking.append(each.name)
+    return lacking
 
 
 def pack(data: bytes) -> str:

@@ -17,6 +17,7 @@ import hashlib
 import json
 import logging
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -27,6 +28,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
+from importlib import metadata
 from pathlib import Path
 
 from pipelines import params
@@ -37,7 +39,7 @@ from pipelines.runtime import branches, job
 from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.dvc import lockfile
-from pipelines.runtime.storage import sent_files
+from pipelines.runtime.storage import package, sent_files
 from pipelines.support import checkout, settings
 from pipelines.support.errors import VSRError
 
@@ -198,25 +200,10 @@ def submission(
         jobs,
         _remote(root),
         variables,
-        _installed_code(root),
+        package.files() if checkout.runs_installed_code(root) else {},
         tuple(file.read_text() for file in checksums),
         branch=branches.current(root),
     )
-
-
-def _installed_code(root: Path) -> dict[str, bytes]:
-    """Read the installed packages' files by relative path; empty if `root` has its own code."""
-    if not checkout.runs_installed_code(root):
-        return {}
-    files: list[Path] = []
-    for package in PACKAGES:
-        files += (checkout.CODE / package).rglob("*")
-    strays = {checkout.CODE / path for path in sent_files.strays()}
-    code = {}
-    for file in sorted(set(files) - strays):
-        if file.is_file() and "__pycache__" not in file.parts:
-            code[file.relative_to(checkout.CODE).as_posix()] = file.read_bytes()
-    return code
 
 
 def not_forwarded(environment: Mapping[str, str] = os.environ) -> list[str]:
@@ -230,14 +217,14 @@ def pack(wanted: Submission) -> Iterator[Path]:
     # With the shipped weights the package is large enough for Ray to advise leaving out the code.
     logging.getLogger("ray._private.runtime_env.packaging").setLevel(logging.ERROR)
     with tempfile.TemporaryDirectory(prefix="vsr-submit-") as folder:
-        package = Path(folder)
+        sent = Path(folder)
         objects = _git(wanted.root, "rev-list", "--objects", "--no-walk", wanted.commit)
         packed = _git(wanted.root, "pack-objects", "--quiet", "--stdout", stdin=objects)
-        (package / job.COMMIT).write_bytes(packed)
+        (sent / job.COMMIT).write_bytes(packed)
         if wanted.diff:
-            (package / "changes.diff").write_bytes(wanted.diff)
+            (sent / "changes.diff").write_bytes(wanted.diff)
         if wanted.code:
-            with zipfile.ZipFile(package / job.CODE, "w", zipfile.ZIP_DEFLATED) as archive:
+            with zipfile.ZipFile(sent / job.CODE, "w", zipfile.ZIP_DEFLATED) as archive:
                 for name, content in wanted.code.items():
                     archive.writestr(name, content)
         spec: dict[str, object] = {
@@ -246,12 +233,15 @@ def pack(wanted: Submission) -> Iterator[Path]:
             "targets": wanted.targets,
             "jobs": wanted.jobs,
             "trial": wanted.trial,
+            "python": package.python_versions(),
+            "requirements": [str(each) for each in package.requirements()],
+            "submitter": {"Python": platform.python_version(), "Ray": metadata.version("ray")},
         }
-        (package / "job.json").write_text(
+        (sent / "job.json").write_text(
             json.dumps({**spec, "remote": dict(wanted.remote)}, indent=1)
         )
-        shutil.copyfile(job.__file__, package / "job.py")
-        yield package
+        shutil.copyfile(job.__file__, sent / "job.py")
+        yield sent
 
 
 def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...], tuple[str, ...]]:

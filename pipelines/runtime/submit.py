@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import json
 import os
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pipelines.own_code import observed
 from pipelines.runtime import job
+from pipelines.runtime.storage import package
 from pipelines.runtime.submission import Submission, pack
 from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
 
 STOP_SECONDS = "60"
 """Time that a stopped job has to clean up before Ray kills it."""
+_INSTALL_SECONDS = 1800
+"""Time that a node has to install the libraries. PyTorch with CUDA is several GB."""
 _PREFIX = "vsr-"
 _FINAL_STATES = ("SUCCEEDED", "FAILED", "STOPPED")
 
@@ -42,6 +46,15 @@ class JobInfo:
     began: str
     targets: str
     message: str
+
+
+class LibrariesMissing(VSRError):
+    """A job has ended at once, because the cluster lacks the libraries `names`."""
+
+    def __init__(self, names: list[str], ray: str) -> None:
+        listed = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if names[3:] else "")
+        super().__init__(f"the cluster lacks suitable versions of {listed}")
+        self.ray = ray
 
 
 def connect(address: str | None) -> JobSubmissionClient:
@@ -62,8 +75,12 @@ def connect(address: str | None) -> JobSubmissionClient:
         return JobSubmissionClient(address)
 
 
-def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[str, bool]:
+def attach_or_start(
+    client: JobSubmissionClient, wanted: Submission, libraries: Sequence[str] = ()
+) -> tuple[str, bool]:
     """Find a submission's job, or start one if there is none or the last failed or was stopped.
+
+    Ray installs the requirements `libraries` for a new job, on each node that works for it.
 
     Returns:
         The id of the job, and whether it is new.
@@ -77,13 +94,19 @@ def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[st
             return str(attempts[-1][1].submission_id), False
         number = attempts[-1][0] + 1 if attempts else 1
         name = f"{_PREFIX}{wanted.key}-{number}"
-        with pack(wanted) as package:
+        installing: dict[str, Any] = {}
+        if libraries:
+            # Without options uv keeps its cache, so that other versions cost only the difference.
+            installing["uv"] = {"packages": list(libraries), "uv_pip_install_options": []}
+            installing["config"] = {"setup_timeout_seconds": _INSTALL_SECONDS}
+        with pack(wanted) as folder:
             try:
                 client.submit_job(
                     entrypoint="python3 job.py",
                     submission_id=name,
                     runtime_env={
-                        "working_dir": str(package),
+                        **installing,
+                        "working_dir": str(folder),
                         "env_vars": {
                             **wanted.environment,
                             "RAY_JOB_STOP_WAIT_TIME_S": STOP_SECONDS,
@@ -103,6 +126,19 @@ def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[st
         return name, True
 
 
+def restart_with_libraries(
+    client: JobSubmissionClient, wanted: Submission, name: str, ray_version: str
+) -> str:
+    """Replace the job `name`, which lacked libraries, by one that brings them; return its id.
+
+    Raises:
+        VSRError: the cluster does not accept the job.
+    """
+    with _translate_errors(str(client.get_address())):
+        client.delete_job(name)
+    return attach_or_start(client, wanted, package.pinned(ray_version))[0]
+
+
 def follow(
     client: JobSubmissionClient, name: str, root: Path, say: Callable[[str], None] = print
 ) -> tuple[str, Path | None]:
@@ -112,9 +148,11 @@ def follow(
         The job's final state, and the path of the saved dvc.lock or None if the job wrote none.
 
     Raises:
+        LibrariesMissing: the job could not start.
         VSRError: the cluster stops answering.
     """
     locks: list[bytes] = []
+    lacking: dict[str, Any] = {}
 
     def take(line: str) -> None:
         if line.startswith(job.RESULT):
@@ -122,6 +160,8 @@ def follow(
         elif line.startswith(job.OWN_CODE):
             record = job.unpack(line.removeprefix(job.OWN_CODE).strip())
             observed.add(root, observed.parse(record))
+        elif line.startswith(job.LACKS):
+            lacking.update(json.loads(line.removeprefix(job.LACKS)))
         else:
             say(line)
 
@@ -142,8 +182,13 @@ def follow(
                 f"the log of {name} ended before the job did: run the same command again to follow "
                 "it."
             )
+        if lacking:
+            raise LibrariesMissing(**lacking)
         if info.status == "FAILED" and not locks and info.message:
-            say(str(info.message).strip().splitlines()[-1])
+            lines = str(info.message).strip().splitlines()
+            # A job whose libraries cannot be installed has no log, and uv's reason is long.
+            for line in lines[-20:] if "runtime_env" in lines[0] else lines[-1:]:
+                say(line)
     submitted_lock_hash = str((info.metadata or {}).get("lock", ""))
     saved = save_lock(root, name, submitted_lock_hash, locks[-1]) if locks else None
     return str(info.status), saved

@@ -42,6 +42,7 @@ class Hosts:
             "https_proxy": "http://127.0.0.1:9",
             "no_proxy": ",".join(["127.0.0.1", "localhost", *ADDRESSES.values()]),
             "RAY_USAGE_STATS_ENABLED": "0",
+            "RAY_worker_niceness": "0",  # or the daemons of all hosts would go before any work
             "RAY_USAGE_STATS_REPORT_URL": "http://127.0.0.1:9",
             "AWS_EC2_METADATA_DISABLED": "true",
             "MLFLOW_DISABLE_TELEMETRY": "true",

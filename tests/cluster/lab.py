@@ -10,8 +10,9 @@ import sys
 import time
 from pathlib import Path
 
+from tests.cluster import image
 from tests.cluster.hosts import ADDRESSES
-from tests.support.project import ROOT, install, wheel
+from tests.support.project import ROOT
 from tests.support.servers import ray_start
 
 HEAD, SERVICES = ADDRESSES["head"], ADDRESSES["services"]
@@ -49,12 +50,14 @@ def lacking():
 class Lab:
     def __init__(self, hosts):
         self.hosts = hosts
-        python = install(wheel(hosts.folder), hosts.folder / "env")
+        python = image.build(hosts.folder)
         for name in "dvc", "ray", "mlflow":  # of the libraries that the environment borrows
             script = Path(sys.executable).with_name(name).read_text().partition("\n")[2]
             python.with_name(name).write_text(f"#!{python}\n{script}")
             python.with_name(name).chmod(0o755)
         hosts.environment |= {
+            **image.variables(),
+            "VSR_JOBS": str(hosts.disk / "home/vsr-jobs"),
             "PATH": f"{python.parent}{os.pathsep}{os.environ['PATH']}",
             "AWS_ACCESS_KEY_ID": secrets.token_hex(8),
             "AWS_SECRET_ACCESS_KEY": secrets.token_hex(16),
@@ -62,7 +65,6 @@ class Lab:
             "AWS_ENDPOINT_URL": S3,
             "MLFLOW_TRACKING_URI": MLFLOW,
             "MLFLOW_SERVER_ENABLE_JOB_EXECUTION": "false",
-            "RAY_AUTH_MODE": "token",
             "RAY_AUTH_TOKEN": secrets.token_hex(32),
             "RAY_API_SERVER_ADDRESS": f"http://{HEAD}:8265",
         }

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-import os
+import json
 import re
 import shutil
 import time
+from contextlib import suppress
 from functools import partial
-from itertools import product
-from pathlib import Path
 
 import cv2
+import psutil
 import pytest
+import yaml
 from skimage import data
 
 from pipelines import params, weights
 from pipelines.evaluation import results
+from pipelines.training import state
 from tests.cluster.hosts import hosts
 from tests.cluster.lab import S3, WORKERS, Lab, lacking
 from tests.support import choices, side
@@ -31,7 +33,8 @@ CHECKPOINT = "head/home/vsr-jobs/*/.vsr/work/*/last.pt"
 
 
 @pytest.fixture
-def lab():
+def lab(request):
+    """A running lab. An indirect parameter replaces variables of its environment."""
     if reason := lacking():
         pytest.skip(reason)
     with hosts() as made:
@@ -41,6 +44,7 @@ def lab():
             "VSR_TRAIN_WORKERS": "2",
             "VSR_CHECKPOINTS": "s3://lab/checkpoints",
             "VSR_CHECKPOINT_SECONDS": "3",
+            **getattr(request, "param", {}),
         }
         (next(made.folder.glob("env/lib/*/site-packages")) / "own.pth").write_text(
             f"{made.disk}/lib"
@@ -71,8 +75,8 @@ def prepare(lab, corpus, edit=lambda tree: None):
     return root
 
 
-def stages(log, state):
-    return set(re.findall(rf"\[(\S+)\] {state}", log))
+def stages(log, event):
+    return set(re.findall(rf"\[(\S+)\] {event}", log))
 
 
 NETWORK = """import torch
@@ -223,6 +227,53 @@ def wait_until(condition, job):
         time.sleep(1)
 
 
+def many_steps(tree):
+    own_network(tree)
+    tree["methods"]["own"]["small"]["training"] |= {"iterations": 400, "validate_every": 100}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lab", [{"VSR_CHECKPOINTS": "", "VSR_TRAIN_WORKERS": "1"}], indirect=True)
+def test_a_job_of_rays_own_command_is_stopped_and_the_rayjob_resumes_it(lab):
+    """The commands are those of the manual and of job.yaml. Each job gets a new folder."""
+    root = prepare_pans(lab, many_steps)
+    laptop = partial(lab.hosts.run, "laptop", cwd=STUDY)
+    (typed,) = re.findall(r"^ray job submit.*", (ROOT / "infra/README.md").read_text(), re.M)
+    job = lab.hosts.start("laptop", "sh", "-ec", typed, cwd=STUDY)
+    unpacked = "head/ray/session_latest/runtime_resources/working_dir_files/*"
+    wait_until(lambda: any(lab.hosts.folder.glob(f"{unpacked}/.vsr/work/*/last.pt")), job)
+    laptop("ray", "job", "stop", re.search(r"raysubmit_\w+", job.log.read_text())[0])
+    job.wait()
+    (checkpoint,) = lab.hosts.folder.glob(f"{unpacked}/.vsr/work/*/last.pt")
+    step = state.load(checkpoint)["step"]
+    shutil.rmtree(checkpoint.parents[2])
+    assert 0 < step < 400, job.log.read_text()
+
+    manual = (ROOT / "infra/kuberay/README.md").read_text()
+    (archive,) = re.findall(r"^git archive.*", manual, re.M)
+    commit = f"git add --all && git {' '.join(IDENTITY)} commit --message study"
+    laptop("sh", "-ec", f"{commit}; {archive}\nmv study.zip ..")
+    lab.python(
+        "import boto3; boto3.client('s3').upload_file('study.zip', 'lab', 'study-COMMIT.zip')"
+    )
+    spec = yaml.safe_load((ROOT / "infra/kuberay/job.yaml").read_text())["spec"]
+    environment = json.dumps(yaml.safe_load(spec["runtimeEnvYAML"])).replace("BUCKET", "lab")
+    submit = "ray", "job", "submit", "--runtime-env-json", environment, "--"
+    log = laptop(*submit, *spec["entrypoint"].split())
+    print(job.log.read_text(), log)
+    assert f"resuming at step {step}/400" in log and "report" in stages(log, "uploaded")
+    assert not any(lab.hosts.folder.glob("head/home/vsr-jobs/checkpoints/*"))
+    runs = "import mlflow; print(*mlflow.search_runs(experiment_names=['vsr/methods']).status)"
+    statuses = lab.python(runs)
+    assert "FINISHED" in statuses and "KILLED" not in statuses  # the stopped run was continued
+
+    (root / "notes.txt").write_text("An edit gives the job a new folder.")
+    for log in laptop("sh", "-ec", typed), laptop("vsr", "repro", "--pull"):
+        assert "train@basicvsr_bi" in stages(log, "downloaded") - stages(log, "done"), log
+    (cell,) = results.load(root / "results")
+    assert cell.lead.metrics["psnr"] > 15
+
+
 @pytest.mark.long
 def test_a_worker_that_is_lost_at_the_start_does_not_stall_the_training(lab):
     prepare_pans(lab, own_degradation)
@@ -322,32 +373,54 @@ def test_a_study_of_real_footage_survives_outages(shared_data, shared_weights, l
     assert "not significant" in lab.python(verdicts)  # as one test clip must give
 
 
+def training_hosts(lab):
+    """The workers on which a training's process runs."""
+    found = set()
+    for host in WORKERS:
+        for process in lab.hosts.processes(host):
+            with suppress(psutil.Error):
+                if "RayTrainWorker" in " ".join(process.cmdline()):
+                    found.add(host)
+    return found
+
+
 @pytest.mark.long
 def test_the_study_of_footage_is_scored_on_the_workers(lab, shared_data):
-    """`VSR_TEST_FILM` can name a long video to add to the footage."""
+    """Three methods of a comparison, of which two train at a time, each on its own host."""
+    lab.hosts.environment["VSR_TRAIN_WORKERS"] = "1"
     videos = lab.hosts.folder / "laptop/home/videos"
     videos.mkdir()
-    for source in shared_data / "scenes", shared_data / "video", os.environ.get("VSR_TEST_FILM"):
-        if source:
-            (videos / Path(source).name).symlink_to(source)
+    for name in "camel", "flower", "sintel":
+        (videos / f"{name}.mp4").symlink_to(shared_data / f"scenes/{name}.mp4")
     lab.hosts.run("laptop", "vsr", "init", "study", "--footage", "videos")
     root = lab.hosts.folder / "laptop" / STUDY
+    recall_analyses(root)
     text = (root / "params.yaml").read_text()
-    classical = text.replace("sam: sam2_tiny, raft: raft_small", "sam: felzenszwalb, raft: dis")
-    (root / "params.yaml").write_text(classical)
+    for key, value in {
+        "excerpts": "{frames: 7, per_video: 1, height: 128, width: 192}}",
+        "methods": "[basicvsr, dap, edvr]",
+        "degradations": "[bi_x4]",
+        "training": "{iterations: 20}",
+        "references": "[bicubic]",
+    }.items():
+        text, count = re.subn(f" {key}: .*", f" {key}: {value}", text)
+        assert count == 1, key
+    (root / "params.yaml").write_text(text)
     ingest = f"{REMOTE}; vsr repro ingest && dvc push --run-cache"
     lab.hosts.run("laptop", "sh", "-ec", ingest, cwd=STUDY)
-    log = lab.hosts.run("laptop", "vsr", "submit", cwd=STUDY)
-    print(log)
-    assert not {"split@footage", "ingest@footage"} & stages(log, "done") and "failed" not in log
-    loaded = params.load(root / "params.yaml")
-    psnr = {
-        (cell.method, cell.degradation): cell.lead.metrics["psnr"]
-        for cell in results.load(root / "results")
-    }
-    for suite in loaded.suites.values():
-        assert set(product(suite.methods, suite.degradations)) <= psnr.keys()
-    for name, experiment in loaded.experiments.items():
-        bicubic = "blend_then_bicubic" if name == "flow_then_lite" else "bicubic"
-        assert psnr[name, experiment.degradation] > psnr[bicubic, experiment.degradation]
+
+    job = lab.hosts.start("laptop", "vsr", "submit", "--jobs", "2", cwd=STUDY)
+    seconds_on_both = 0
+    while job.poll() is None:
+        seconds_on_both += training_hosts(lab) == set(WORKERS)
+        time.sleep(1)
+    log = job.log.read_text()
+    print(log, f"both workers trained at once for about {seconds_on_both} s")
+    assert job.returncode == 0 and not stages(log, "failed")
+    assert seconds_on_both
+    assert not {"split@footage", "ingest@footage"} & stages(log, "done")
+    (suite,) = params.load(root / "params.yaml").suites.values()
+    psnr = {cell.method: cell.lead.metrics["psnr"] for cell in results.load(root / "results")}
+    assert psnr.keys() == set(suite.methods) and len(psnr) == 4
+    assert min(psnr.values()) > psnr["bicubic"] - 1
     assert (root / "report/excerpts/footage.jpg").is_file()

@@ -26,6 +26,7 @@ import psutil
 import ray
 from ray.exceptions import RayError
 
+from pipelines.own_code.file_names import OUR_PACKAGES
 from pipelines.runtime import shortcuts
 from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray import gpus
@@ -106,7 +107,7 @@ def _code() -> dict[str, object]:
 
     Ray uploads each version once.
     """
-    packages = [str(CODE / name) for name in ("models", "pipelines", "stages")]
+    packages = [str(CODE / name) for name in OUR_PACKAGES]
     # Ray matches these patterns from each package's folder.
     strays = [glob.escape("/" + "/".join(path.parts[1:])) for path in sent_files.strays()]
     return {"py_modules": packages, "excludes": ["__pycache__", *strays]}

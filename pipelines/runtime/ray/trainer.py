@@ -273,9 +273,7 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
             run_config=RunConfig(
                 name=name,
                 storage_path=str(storage.resolve()),
-                failure_config=FailureConfig(
-                    max_failures=0, max_preemption_failures=0, controller_failure_limit=0
-                ),  # type: ignore[call-arg]
+                failure_config=_no_retries(),
             ),
         )
     except TrainingFailedError as error:
@@ -284,6 +282,13 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
     except (RayActorError, OutOfMemoryError) as error:  # the controller of Ray Train died
         return error
     return None
+
+
+def _no_retries() -> FailureConfig:
+    # Older releases of Ray have no limit of their own for preemptions.
+    limits = ("max_failures", "max_preemption_failures", "controller_failure_limit")
+    known: dict[str, Any] = {name: 0 for name in limits if hasattr(FailureConfig, name)}
+    return FailureConfig(**known)
 
 
 def _fit(**options: Any) -> None:

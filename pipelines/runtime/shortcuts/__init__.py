@@ -34,11 +34,14 @@ log = logging.getLogger(__name__)
 KNOWN = {"dvc": "3.67.1", "ray": "2.60.0"}
 """The versions that the patches were tested with."""
 
+_RAY_RELEASES = ("2.57.", "2.58.", "2.59.", "2.60.", "2.61.")
+"""The patches of Ray fit all these releases, which are those that pyproject.toml allows."""
+
 
 def enabled(library: str) -> bool:
     """Whether to apply the time-saving patches to a library, `dvc` or `ray`.
 
-    They apply if `VSR_SHORTCUTS` is not 0, and the library has the version in `KNOWN`.
+    They apply if `VSR_SHORTCUTS` is not 0, and the library has a version that they fit.
 
     Raises:
         VSRError: `VSR_SHORTCUTS` is neither 0 nor 1.
@@ -47,16 +50,17 @@ def enabled(library: str) -> bool:
 
 
 def is_known(library: str) -> bool:
-    """Whether `dvc` or `ray` has the version in `KNOWN`. If not, a note is printed once."""
+    """Whether `dvc` or `ray` has a version that the patches fit. If not, a note is printed once."""
     return _is_known(library, KNOWN[library])
 
 
 @cache  # so that a process prints the note once
 def _is_known(library: str, known: str) -> bool:
     installed = metadata.version(library)
-    if installed != known:
+    fits = installed == known or (library == "ray" and installed.startswith(_RAY_RELEASES))
+    if not fits:
         log.warning(
             f"note: the shortcuts for {library} {known} are off, as {installed} is installed: "
             "stages start more slowly."
         )
-    return installed == known
+    return fits

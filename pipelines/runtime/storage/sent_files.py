@@ -14,14 +14,18 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.own_code import observed
+from pipelines.own_code.file_names import OUR_PACKAGES
 from pipelines.runtime import experiments
 from pipelines.runtime.dependencies import named_files, read_paths
-from pipelines.runtime.dependencies.imports import PACKAGES, follow
+from pipelines.runtime.dependencies.imports import follow
 from pipelines.runtime.git import git
 from pipelines.support import checkout
 from pipelines.support.disk.digests import files_below
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import user_code
+
+_SENT = (*OUR_PACKAGES, "recipes", "studies", ".dvc/plots")
+"""The folders of a checkout that go to a cluster as this project's package."""
 
 
 @dataclass(frozen=True)
@@ -99,13 +103,13 @@ def for_worker(folder: Path, files: list[Path], root: Path) -> list[Path]:
 
 
 def strays() -> list[Path]:
-    """The untracked files among this project's packages that are no code, relative to their folder.
+    """The untracked files in `_SENT` that are no code, relative to their folder.
 
     Only a git checkout of the project can have any.
     """
     if not git(checkout.CODE, "ls-files", "pipelines/__init__.py"):
         return []
-    untracked = git(checkout.CODE, "ls-files", "-z", "--others", "--exclude=*.pyc", "--", *PACKAGES)
+    untracked = git(checkout.CODE, "ls-files", "-z", "--others", "--exclude=*.pyc", "--", *_SENT)
     paths = [Path(name) for name in (untracked or "").split("\0") if name]
     return [path for path in paths if not is_code(path)]
 

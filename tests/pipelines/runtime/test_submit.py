@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import platform
 import secrets
 import shutil
 import signal
@@ -12,19 +13,22 @@ import subprocess
 import sys
 import tempfile
 import time
+import zipfile
 from collections.abc import AsyncIterator, Iterator
+from importlib import metadata
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from ray.runtime_env import RuntimeEnv
 
 from pipelines.runtime import job, submit
-from pipelines.runtime.storage import sent_files
+from pipelines.runtime.storage import package, sent_files
 from pipelines.runtime.submission import Submission, not_forwarded, pack, submission
 from pipelines.runtime.submit import save_lock
 from pipelines.support.errors import VSRError
-from tests.support.project import IDENTITY, Project, clone, smallest
+from tests.support.project import IDENTITY, Project, clone, smallest, wheel, workspace
 from tests.support.servers import free_port, ray_start
 
 DEGRADE = "degrade@parallax-bi_x4"
@@ -101,20 +105,18 @@ def test_the_job_checks_out_the_submitted_files(root: Path, tmp_path: Path) -> N
     (root / "models/new.py").write_bytes(bytes(range(256)))
     wanted = of(root, "bicubic")
     there = tmp_path / "there"
-    with pack(wanted) as package:
-        spec = json.loads((package / "job.json").read_text())
+    with pack(wanted) as sent:
+        spec = json.loads((sent / "job.json").read_text())
         assert spec["key"] == wanted.key and spec["targets"] == ["bicubic"] and spec["jobs"] == 2
         assert spec["remote"] == {"core.remote": "store", "remote.store.url": "s3://bucket/vsr"}
-        assert {path.name for path in package.iterdir()} == {
+        assert {path.name for path in sent.iterdir()} == {
             "commit.pack",
             "changes.diff",
             "job.json",
             "job.py",
         }
-        job._check_out(package, there, spec["commit"])
-    assert not package.exists() and git(there, "rev-parse", "HEAD") == git(
-        root, "rev-parse", "HEAD"
-    )
+        job._check_out(sent, there, spec["commit"])
+    assert not sent.exists() and git(there, "rev-parse", "HEAD") == git(root, "rev-parse", "HEAD")
     for name in ("code.py", "models/new.py", ".dvc/config"):
         assert (there / name).read_bytes() == (root / name).read_bytes()
     # Runs there are of the commit, and say that it was edited.
@@ -135,8 +137,8 @@ def test_secrets_stay_here(root: Path) -> None:
         "VSR_GPU_SHARE": "0.5",
         "MLFLOW_TRACKING_URI": "https://tracker.example.org",
     }
-    with pack(wanted) as package:
-        assert not any(b"NotToBeShown" in path.read_bytes() for path in package.iterdir())
+    with pack(wanted) as sent:
+        assert not any(b"NotToBeShown" in path.read_bytes() for path in sent.iterdir())
     with pytest.raises(
         VSRError,
         match="MLFLOW_TRACKING_URI contains a password, .*: set it in the environment of the cluster",
@@ -448,3 +450,76 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
         **head,
     )
     assert name in shown and "NotToBeShown" not in shown
+
+
+def run_job(
+    wanted: Submission, folder: Path, **changes: object
+) -> subprocess.CompletedProcess[str]:
+    """Run a job's script as a cluster would, with `changes` in its job.json."""
+    with pack(wanted) as sent:
+        spec = json.loads((sent / "job.json").read_text())
+        (sent / "job.json").write_text(json.dumps(spec | changes))
+        return subprocess.run(
+            [sys.executable, "job.py"],
+            cwd=sent,
+            env=os.environ | {"VSR_JOBS": str(folder)},
+            capture_output=True,
+            text=True,
+        )
+
+
+@pytest.mark.slow
+def test_a_job_names_an_unsuitable_python_or_ray(root: Path, tmp_path: Path) -> None:
+    wanted = of(root)
+    for changes, found, needed in (
+        ({"python": ">=4"}, f"Python {platform.python_version()}", "Python >=4"),
+        ({"requirements": ["ray[train]<2"]}, f"Ray {metadata.version('ray')}", "Ray <2"),
+    ):
+        done = run_job(wanted, tmp_path / "jobs", **changes)
+        assert done.returncode == 1 and not (tmp_path / "jobs").exists()
+        assert done.stdout.startswith(f"error: the cluster has {found}, but vsr needs {needed}:")
+
+
+@pytest.mark.slow
+def test_a_job_that_lacks_libraries_is_replaced_by_one_that_brings_them(root, tmp_path) -> None:
+    wanted = of(root)
+    done = run_job(wanted, tmp_path, requirements=["ray", "numpy", "torch<1", "of-no-index"])
+
+    class Bare(Cluster):
+        async def tail_job_logs(self, name: str) -> AsyncIterator[str]:
+            yield done.stdout
+
+        def delete_job(self, name: str) -> None:
+            self.jobs.clear()
+
+        def submit_job(self, runtime_env: dict[str, Any], **options: Any) -> None:
+            self.runtime_env = RuntimeEnv(**runtime_env)  # as Ray validates it
+            super().submit_job(**options)
+
+    cluster: Any = Bare()
+    name, _ = submit.attach_or_start(cluster, wanted)
+    assert "uv" not in cluster.runtime_env
+    with pytest.raises(submit.LibrariesMissing, match="versions of torch, of-no-index$") as caught:
+        submit.follow(cluster, name, root)
+    assert caught.value.ray == metadata.version("ray")
+    assert submit.restart_with_libraries(cluster, wanted, name, "2.57.1") == name
+    expected = {"ray[default,train]==2.57.1", f"dvc=={metadata.version('dvc')}"}
+    assert expected < set(cluster.runtime_env["uv"]["packages"])
+
+
+@pytest.mark.slow
+def test_a_checkout_sends_what_its_wheel_has(tmp_path: Path) -> None:
+    """A workspace of an editable install needs the shipped recipes on the cluster too."""
+    with zipfile.ZipFile(wheel(tmp_path)) as archive:
+        names = {name for name in archive.namelist() if ".dist-info/" not in name}
+    names -= {path.as_posix() for path in sent_files.strays()}
+    assert package.files().keys() == names | {"pipelines/runtime/shortcuts/vsr_dvc.pth"}
+
+
+@pytest.mark.slow
+def test_the_sent_package_plans_a_comparison_without_being_installed(tmp_path: Path) -> None:
+    project = workspace(tmp_path / "study", {})
+    project.run("vsr", "add", "papers")
+    project.run("dvc", "remote", "add", "--default", "store", str(tmp_path / "remote"))
+    done = run_job(of(project.root), tmp_path / "jobs", targets=["--dry", "ingest"])
+    assert "1 ingest" in done.stdout, done.stderr

@@ -278,7 +278,8 @@ def test_the_report_updates_suites_and_their_best_networks(
     assert cell.cost and cell.timing and drawn["y/psnr"] == cell.protocols["y"].metrics["psnr"]
     assert drawn["cost/gmacs"] == cell.cost.gmacs
     assert drawn["cost/cpu_seconds_per_frame"] == 9.0  # the last measurement
-    assert {file.path for file in client.list_artifacts(kept.info.run_id)} == {"index.html", "dvc"}
+    files = {file.path for file in client.list_artifacts(kept.info.run_id)}
+    assert files == {"index.html", "ranks.html", "dvc"}
 
     means = {
         name: np.mean(

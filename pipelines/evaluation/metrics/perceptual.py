@@ -287,7 +287,8 @@ def _on_arrays(distance: Callable[[Tensor, Tensor], Tensor], device: str) -> Dis
     import torch
 
     def tensor(frame: np.ndarray) -> Tensor:
-        return torch.from_numpy(frame).to(device, torch.float32).permute(2, 0, 1)[None] / 255
+        # In this order, the strides are those of channels-last, in which pooling is faster.
+        return torch.from_numpy(frame).to(device, torch.float32)[None].permute(0, 3, 1, 2) / 255
 
     def frame_distance(restored: np.ndarray, truth: np.ndarray) -> float:
         with (
@@ -356,14 +357,9 @@ def _load_weights(path: Path) -> dict[str, Tensor]:
             for name, value in state.items()
             if name.startswith("features.")
         }
-    try:
-        import onnx
-        from onnx import numpy_helper
-    except ImportError as error:
-        raise VSRError(
-            f"{path} cannot be read without the package onnx: install it (`pip install onnx`), or "
-            "replace the file by the one that torchvision publishes."
-        ) from error
+    import onnx
+    from onnx import numpy_helper
+
     # Names in the ONNX file are core.net.slice<number>.<layer>.<parameter>.
     initialisers = {
         tensor.name: tensor

@@ -41,6 +41,9 @@ from pipelines.support.disk.atomic import file_name
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, Job, begin, end
 
+_SECONDS_PER_PIXEL = {"psnr": 5e-8, "ssim": 5e-8, "lpips_squeeze": 1e-6}
+"""Rough costs on a slow core, of the metrics that a comparison has by default."""
+
 
 def score_and_log(job: Job, log: Call) -> None:
     """Score a method on one test pair, write the result and log it to MLflow.
@@ -167,9 +170,7 @@ def _score_clips(
         return saved.results(clips)
 
     network = runs_network(metric_names)
-    seconds = None  # the time of a network is not estimated
-    if not network:
-        seconds = placement.PIXEL * placement.pixels(plan.restored, jobs) * len(metric_names)
+    seconds = _estimate_seconds(plan, list(jobs), metric_names)
     lengths = plan.restored.lengths()
     with placement.choose_placement(seconds, stage.work, network) as place:
         factory = partial(plan.worker_factory(metric_names), place.device)
@@ -184,6 +185,23 @@ def _score_clips(
             _show_scored(saved.results(clips))
             raise
     return saved.results(clips)
+
+
+def _estimate_seconds(
+    plan: ScoringPlan, clips: Sequence[str], metric_names: Sequence[str]
+) -> float | None:
+    """Estimate the seconds to score clips on one core; None if a metric's time is unknown."""
+    lengths = plan.restored.lengths()
+    frames = sum(lengths[clip] for clip in clips)
+    pixels = placement.pixels(plan.restored, clips)
+    seconds = 0.0
+    for name in metric_names:
+        if name not in _SECONDS_PER_PIXEL and runs_network([name]):
+            return None
+        step = (plan.test.sparse or {}).get(name, 1)
+        scored_share = len(clips) / frames if step == "middle" else 1 / step
+        seconds += _SECONDS_PER_PIXEL.get(name, placement.PIXEL) * pixels * scored_share
+    return seconds
 
 
 def runs_network(names: Sequence[str]) -> bool:

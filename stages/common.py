@@ -18,10 +18,11 @@ from pipelines import params
 from pipelines.graph.kind import Entry, Located, StageKind
 from pipelines.graph.study import Study
 from pipelines.own_code import observed
-from pipelines.runtime import keyed_code
+from pipelines.runtime import keyed_code, resources
 from pipelines.runtime.dependencies import our_code, snapshots
 from pipelines.runtime.dvc import cells_file, lineage
 from pipelines.runtime.hooks import hook
+from pipelines.runtime.shortcuts import fork_server
 from pipelines.runtime.storage import integrity, unrecorded, user_files
 from pipelines.support import checkout
 from pipelines.support.console import logs, status
@@ -122,7 +123,16 @@ def main(kind: StageKind, work: Callable[[Job], None]) -> None:
             message = f"error: the stage failed unexpectedly. Log: {file}"
             log.exception(status.attach_errors(message))
             raise SystemExit(1) from None
+    _share_imports()
     freeze_objects()  # shortens the collection at exit, which takes up to a second with torch
+
+
+def _share_imports() -> None:
+    """Spare the next stages the slow imports of this one, by having the fork server import them."""
+    imported = [name for name in fork_server.OCCASIONAL_MODULES if name in sys.modules]
+    # Some of them ask for the GPU, which no child of the server could use after that.
+    if imported and not resources.may_use_gpu():
+        fork_server.preload(imported)
 
 
 def _parse_command(kind: StageKind) -> Job:

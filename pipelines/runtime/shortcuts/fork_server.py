@@ -92,6 +92,15 @@ STAGE_MODULES = (
 TRAINING_MODULES = ("torch._dynamo",)
 """Slow modules that optimisers and the counting of operations need."""
 
+OCCASIONAL_MODULES = (
+    *TRAINING_MODULES,
+    "torchvision",
+    "onnx",
+    "diffusers.models.autoencoders.autoencoder_kl",
+    "diffusers.models.unets.unet_2d_condition",
+)
+"""Slow modules that only some studies need. They are preloaded once a stage has imported them."""
+
 JOB_IDLE_SECONDS = 60.0
 """Time without requests after which the server of a job ends."""
 
@@ -175,6 +184,7 @@ def _start(address: str, on_demand: bool) -> subprocess.Popen[bytes]:
     with _listen(address) as listener:
         # One thread, as Ray sets it: this fixes the order of summation.
         environment = {**ENVIRONMENT, **os.environ, "OMP_NUM_THREADS": "1"}
+        environment.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")  # diffusers reads it at import
         command = [sys.executable, "-P", __file__, address, str(listener.fileno())]
         return subprocess.Popen(
             command + ["on_demand"] * on_demand,

@@ -11,6 +11,7 @@ Learning", ECCV 2020, at half their width and without normalisation. The module 
 
 from __future__ import annotations
 
+import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
@@ -106,10 +107,17 @@ class ReplicatedConv3d(nn.Conv3d):
         super().__init__(inputs, outputs, (frames, 3, 3), padding=(0, 1, 1))
 
     def forward(self, x: Tensor) -> Tensor:
-        reach = self.kernel_size[0] // 2
-        return super().forward(
-            F.pad(x, (0, 0, 0, 0, reach, reach), mode="replicate") if reach else x
-        )
+        # With its taps in time as further channels, it is a 2D convolution, which is much faster.
+        batch, _, length = x.shape[:3]
+        taps = self.kernel_size[0]
+        frames = x.permute(0, 2, 3, 4, 1)
+        if reach := taps // 2:
+            padded = torch.cat([*[frames[:, :1]] * reach, frames, *[frames[:, -1:]] * reach], 1)
+            frames = torch.cat([padded[:, tap : tap + length] for tap in range(taps)], -1)
+        stacked = frames.flatten(0, 1).permute(0, 3, 1, 2)
+        kernel = self.weight.transpose(1, 2).flatten(1, 2)
+        output = F.conv2d(stacked, kernel, self.bias, padding=1)
+        return output.unflatten(0, (batch, length)).transpose(1, 2)
 
 
 class Profiles(nn.Module):

@@ -14,6 +14,7 @@ import torch
 from torch import Tensor
 
 import models
+from models.ada_tsr import ReplicatedConv3d
 from models.common.interpolation import interpolate_along_flow, interpolate_frames
 from pipelines import params
 from pipelines.clips import fit, video
@@ -416,3 +417,11 @@ def test_an_untrained_experiment_refuses_other_settings(
     tree["experiments"]["ada_vsr_meta_internal"] |= change
     with pytest.raises(VSRError, match=words):
         params.load(choices.put(tmp_path, tree))
+
+
+@pytest.mark.parametrize("taps", [1, 3, 5])
+def test_a_replicated_convolution_equals_pytorchs_on_a_padded_clip(taps):
+    torch.manual_seed(0)
+    layer, clip = ReplicatedConv3d(4, 6, taps), torch.randn(2, 4, 3, 7, 9)
+    padded = torch.nn.functional.pad(clip, (0, 0, 0, 0, taps // 2, taps // 2), mode="replicate")
+    torch.testing.assert_close(layer(clip), torch.nn.Conv3d.forward(layer, padded))

@@ -85,6 +85,7 @@ STAGE_MODULES = (
     "sqlalchemy.dialects.sqlite",
     "pyparsing",
     "scmrepo.git",
+    "scipy.special",
     "tabulate",
 )
 """Slow modules that stages and DVC need, preloaded at the latest when the first stage starts."""

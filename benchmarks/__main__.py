@@ -38,6 +38,7 @@ NAMES = (
     "engines.priors",
     "engines.sam",
     "report",
+    "earlier_release",
 )
 
 

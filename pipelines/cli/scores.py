@@ -11,6 +11,7 @@ import typer
 from pipelines.cli.degrade_and_export import Exclude, Range, Raw
 from pipelines.cli.metrics import print_metrics
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.cpu import prepare_process
 
 if TYPE_CHECKING:
     from pipelines.evaluation.pairing import By
@@ -97,6 +98,7 @@ def score(
         raise typer.BadParameter(
             "give restored footage SR, and its ground truth GT if there is one."
         )
+    prepare_process()
     from pipelines.evaluation.score import summarise
     from pipelines.tools.footage.score_command import protocol_of, score_files
 

@@ -55,6 +55,7 @@ for number, handler in (
         signal.signal(number, handler)
 
 LONGEST = (
+    "test_guide.py",
     "test_repro.py",
     "test_edits.py",
     "test_cells.py",

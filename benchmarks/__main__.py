@@ -39,6 +39,7 @@ NAMES = (
     "engines.sam",
     "report",
     "earlier_release",
+    "wide",
 )
 
 

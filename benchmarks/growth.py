@@ -14,33 +14,15 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-import av
-import cv2
 import numpy as np
 
 from benchmarks.excerpts import surveyed
+from benchmarks.support.footage import write_pan
 from pipelines.clips.excerpts import choice
 from pipelines.params import Excerpts
 
 SETTINGS = Excerpts(frames=5, per_video=100)
-SIDE = 64
-
-
-def write_video(path: Path, frames: int, seed: int) -> None:
-    """Write one shot that pans over a texture of its own."""
-    random, width = np.random.default_rng(seed), SIDE + 2 * frames
-    texture = np.full((SIDE, width, 3), 128.0)
-    for cell, contrast in (16, 40), (4, 14), (1, 6):
-        noise = random.normal(size=(SIDE // cell, width // cell, 3))
-        texture += contrast * cv2.resize(noise, (width, SIDE), interpolation=cv2.INTER_CUBIC)
-    scene = texture.clip(30, 240).astype(np.uint8)
-    with av.open(path, "w") as file:
-        stream = file.add_stream("libx264", 25, options={"crf": "14", "preset": "ultrafast"})
-        stream.height = stream.width = SIDE
-        for left in range(0, 2 * frames, 2):
-            view = scene[:, left : left + SIDE].copy()
-            file.mux(stream.encode(av.VideoFrame.from_ndarray(view, format="rgb24")))
-        file.mux(stream.encode())
+SIZE = (64, 64)
 
 
 def seconds(paths: Sequence[Path]) -> tuple[float, float]:
@@ -57,7 +39,7 @@ def main(videos: int, frames: int) -> None:
     with tempfile.TemporaryDirectory() as folder:
         paths = [Path(folder, f"{seed}.mp4") for seed in range(10 * videos)]
         for seed, path in enumerate(paths):
-            write_video(path, frames, seed)
+            write_pan(path, frames, SIZE, seed)
         tenths = [paths[start : start + videos] for start in range(0, len(paths), videos)]
         # All videos are timed between the tenths, so that a drifting load affects both alike.
         before = [seconds(tenth) for tenth in tenths[:5]]

@@ -1,4 +1,4 @@
-"""Compressed clips made by ffmpeg, and commands, for the benchmarks of `vsr restore` at ×2."""
+"""Compressed clips and command lines for the benchmarks that work on files."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from collections.abc import Iterable
 from itertools import islice
 from pathlib import Path
 
+import av
+import cv2
 import numpy as np
 from PIL import Image
 
@@ -45,6 +47,23 @@ def looped(video: Path, target: Path, frames: int, size: tuple[int, int]) -> Pat
     options = f"-an -frames:v {frames} -vf scale={size[1]}:{size[0]} -c:v libx264 -crf 23"
     subprocess.run(ffmpeg("-stream_loop", -1, "-i", video, *options.split(), target), check=True)
     return target
+
+
+def write_pan(path: Path, frames: int, size: tuple[int, int], seed: int) -> None:
+    """Write one shot of this (height, width) that pans over a texture of its own."""
+    random, height, width = np.random.default_rng(seed), size[0], size[1] + 2 * frames
+    texture = np.full((height, width, 3), 128.0)
+    for cell, contrast in (16, 40), (4, 14), (1, 6):
+        noise = random.normal(size=(height // cell, width // cell, 3))
+        texture += contrast * cv2.resize(noise, (width, height), interpolation=cv2.INTER_CUBIC)
+    scene = texture.clip(30, 240).astype(np.uint8)
+    with av.open(path, "w") as file:
+        stream = file.add_stream("libx264", 25, options={"crf": "14", "preset": "ultrafast"})
+        stream.height, stream.width = size
+        for left in range(0, 2 * frames, 2):
+            view = scene[:, left : left + size[1]].copy()
+            file.mux(stream.encode(av.VideoFrame.from_ndarray(view, format="rgb24")))
+        file.mux(stream.encode())
 
 
 def clips(folders: Iterable[Path], frames: int, most: tuple[int, int]) -> Iterable[np.ndarray]:

@@ -22,6 +22,7 @@ EXPONENTS = (0.0448, 0.2856, 0.3001, 0.2363, 0.1333)
 STRIP = 96
 """Rows of windows that are compared at a time, so that they stay in the processor's cache."""
 
+_MARGIN = WINDOW // 2
 _KERNEL = cv2.getGaussianKernel(WINDOW, SIGMA, cv2.CV_32F)
 
 
@@ -75,31 +76,32 @@ def _dissimilarity(restored: np.ndarray, truth: np.ndarray, luminance: bool) -> 
     Source: Wang et al., 2004, eqs. (6), (9), (10).
     """
     c1, c2 = (0.01 * PEAK) ** 2, (0.03 * PEAK) ** 2
-    square_s, variance_s = _moments(restored + truth)
-    square_d, variance_d = _moments(restored - truth)
+    square_s, variance_s = _moments(restored, truth, sign=1)
+    square_d, variance_d = _moments(restored, truth, sign=-1)
     lost = _twice_the_share(variance_d, variance_s, 2 * c2)
     if luminance:
-        lost += _twice_the_share(square_d, square_s, 2 * c1) * (1 - lost)
-    return lost
+        cv2.accumulateProduct(_twice_the_share(square_d, square_s, 2 * c1), 1 - lost, lost)
+    # Cropped last, because operations on whole rows are faster.
+    return lost[_MARGIN:-_MARGIN, _MARGIN:-_MARGIN]
 
 
 def _twice_the_share(part: np.ndarray, rest: np.ndarray, constant: float) -> np.ndarray:
-    """Return 2 part / (part + rest + constant)."""
-    return np.asarray(part / cv2.addWeighted(part, 0.5, rest, 0.5, constant / 2))
+    """Return 2 part / (part + rest + constant), in the memory of `rest`."""
+    cv2.addWeighted(part, 0.5, rest, 0.5, constant / 2, dst=rest)
+    return np.asarray(np.divide(part, rest, out=rest))
 
 
-def _moments(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-    """Return the squared mean and the variance in float32, for all windows inside the frame."""
-    margin = WINDOW // 2
-    inside = np.s_[margin:-margin, margin:-margin]
-    # Values near 0 lose fewer digits of their variance.
-    centre = float(frame[::margin, ::margin].mean())
-    centred = frame.astype(np.float32)
-    centred -= centre
-    mean, square = (
-        cv2.sepFilter2D(each, -1, _KERNEL, _KERNEL)[inside] for each in (centred, centred**2)
-    )
-    return (mean + centre) ** 2, square - mean**2
+def _moments(restored: np.ndarray, truth: np.ndarray, sign: int) -> tuple[np.ndarray, np.ndarray]:
+    """Return the squared mean and the variance of `restored + sign * truth` around every pixel."""
+    # Values near 0 lose fewer digits of their variance in float32.
+    sparse = np.s_[::WINDOW, ::WINDOW]
+    centre = float(restored[sparse].mean() + sign * truth[sparse].mean())
+    centred = cv2.addWeighted(restored, 1, truth, sign, -centre, dtype=cv2.CV_32F)
+    mean = cv2.sepFilter2D(centred, -1, _KERNEL, _KERNEL)
+    variance = cv2.sepFilter2D(np.square(centred, out=centred), -1, _KERNEL, _KERNEL)
+    variance -= np.square(mean, out=centred)
+    mean += centre
+    return np.square(mean, out=mean), variance
 
 
 def _halve(frame: np.ndarray) -> np.ndarray:

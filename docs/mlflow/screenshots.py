@@ -1,4 +1,4 @@
-"""Takes the screenshots of docs/mlflow.md in headless Chromium.
+"""Takes the manual's screenshots of MLflow and of the report in headless Chromium.
 
 Run it in the workspace of `make demo`, whose runs they show. It uses the browser `chromium` if that
 is installed, else Playwright's.
@@ -46,7 +46,7 @@ def new_profile(browser: Browser) -> Iterator[Page]:
     ) as context:
         context.set_default_timeout(TIMEOUT)
         context.route(
-            lambda address: not address.startswith("http://127.0.0.1:"),
+            lambda address: not address.startswith(("http://127.0.0.1:", "file:")),
             lambda route: route.abort(),
         )
         yield context.new_page()
@@ -68,6 +68,11 @@ def save(page: Page, path: Path) -> None:
     """Save a screenshot as WebP, without MLflow's notice about shared views."""
     page.get_by_role("alert").get_by_role("button").last.click()
     page.mouse.move(0, 0)
+    capture(page, path)
+
+
+def capture(page: Page, path: Path) -> None:
+    """Save what the page shows as WebP."""
     page.wait_for_timeout(4000)  # until the charts are drawn and have stopped moving
     Image.open(io.BytesIO(page.screenshot())).convert("RGB").save(path, quality=88, method=6)
     print(f"{path} ({path.stat().st_size // 1000} kB)")
@@ -92,6 +97,8 @@ def main() -> None:
         save(page, OUT.with_suffix(".webp"))
         visit(page, addresses[views.TRAININGS], ".scatterlayer .trace")
         save(page, OUT / "curves.webp")
+        visit(page, Path("report/index.html").resolve().as_uri(), "table")
+        capture(page, OUT.with_name("report.webp"))
         page.set_viewport_size({"width": WIDTH, "height": 1280})
         visit(page, addresses[SUITE] + CHARTS, ".barlayer .point")
         save(page, OUT / "charts.webp")

@@ -13,7 +13,8 @@
 # make clean     deletes the outputs of all stages; DVC's cache and the checkpoints stay
 .PHONY: setup benchmark demo test lint types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean
 
-PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
+VERSION := $(shell cat .python-version)
+PYTHON ?= $(shell command -v python$(VERSION) || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
 INSTALL ?= $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt uv && \
 	$(BIN)/uv pip install --python $(BIN)/python --compile-bytecode $(if $(TORCH),--torch-backend $(TORCH) --reinstall-package torch --reinstall-package torchvision)
@@ -27,13 +28,13 @@ unexport PYTHONDONTWRITEBYTECODE  # images of containers often set it, and every
 
 setup: $(READY)
 ifneq ($(MOVED)$(TORCH),)
-# make clean     deletes the outputs of all stages; DVC's cache and the checkpoints stay
 .PHONY: $(READY)
 endif
 
-$(READY): pyproject.toml constraints.txt
-	@"$(PYTHON)" -c "import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))" || { echo "error: Python 3.11, 3.12 or 3.13 is needed: install one, or run make PYTHON=/path/to/python."; exit 1; }
+$(READY): .python-version pyproject.toml constraints.txt
+	@"$(PYTHON)" -c "import sys; sys.exit(not sys.version.startswith('$(VERSION).'))" || { echo "error: Python $(VERSION) is needed: install it, or run make PYTHON=/path/to/python."; exit 1; }
 	$(if $(MOVED),rm -rf .venv)
+	@test -L .venv || test -d .venv/lib/python$(VERSION) || rm -rf .venv  # it has another Python
 	test -x $(BIN)/python || $(PYTHON) -m venv .venv
 	$(INSTALL) --quiet --constraint constraints.txt --editable '.[dev]'
 	@test -e .git || git init --quiet  # DVC needs a repository, and a ZIP download has none

@@ -19,6 +19,7 @@ import pytest
 from pipelines.clips.store import Store
 from pipelines.runtime.processes import descendants
 from pipelines.support.console import logs
+from pipelines.support.disk import files
 from pipelines.support.machine.cpu import prepare_process
 from tests.support import moving
 
@@ -124,15 +125,21 @@ def pytest_timeout_set_timer() -> Generator[None, Any, Any]:
     return result
 
 
-def _keep_networks_folder() -> Iterator[None]:
+@pytest.fixture(autouse=True)
+def keep_networks_folder() -> Iterator[None]:
     """Undo what a command that runs in this process does: it points VSR_NETWORKS to its workspace."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("VSR_NETWORKS", os.environ.get("VSR_NETWORKS", ""))
         yield
 
 
-networks_folder_of_module = pytest.fixture(_keep_networks_folder, scope="module", autouse=True)
-networks_folder_of_test = pytest.fixture(_keep_networks_folder, autouse=True)
+@pytest.fixture(scope="module", autouse=True)
+def no_earlier_workspace() -> Iterator[None]:
+    """Hide the workspace of any file of tests that ran before in this process."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("VSR_NETWORKS", "")
+        patch.setattr(files, "_remote", None)
+        yield
 
 
 def _shared(variable: str, folder: str) -> Path:

@@ -1,6 +1,6 @@
 # The image for all nodes of a cluster: Python, the command `vsr`, and the libraries in the versions of constraints.txt.
 # Build it from the root of the repository: docker build --file infra/image/Dockerfile --tag REGISTRY/vsr:TAG .
-FROM python:3.11-slim
+FROM python:3.14-slim
 
 # g++ is for recipes with `compile`.
 RUN apt-get update \

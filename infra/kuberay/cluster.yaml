@@ -5,7 +5,7 @@ kind: RayCluster
 metadata:
   name: vsr
 spec:
-  rayVersion: 2.60.0
+  rayVersion: 2.61.0
   authOptions:
     mode: token
   enableInTreeAutoscaling: true

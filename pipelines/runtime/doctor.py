@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from importlib import metadata
 
 import psutil
+from packaging.specifiers import SpecifierSet
 
 from pipelines import params
+from pipelines.runtime.storage import package
 from pipelines.support import checkout, layout, settings
 from pipelines.support.errors import VSRError
 from pipelines.support.machine import cuda
@@ -30,10 +32,9 @@ class Check:
 def examine() -> Iterator[Check]:
     """Run all checks and yield each result as soon as it is known."""
     python = ".".join(map(str, sys.version_info[:3]))
-    supported = (3, 11) <= sys.version_info[:2] <= (3, 13)
-    yield Check(
-        "python", supported, python + ("" if supported else ", but 3.11, 3.12 or 3.13 is required")
-    )
+    required = package.python_versions()
+    supported = python in SpecifierSet(required)
+    yield Check("python", supported, python + ("" if supported else f", but {required} is required"))
     git = shutil.which("git")
     yield Check("git", bool(git), git or "not installed, but DVC needs it: install git")
     yield _run("checkout", _checkout)

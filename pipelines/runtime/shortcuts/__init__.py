@@ -31,7 +31,7 @@ from pipelines.support import settings
 log = logging.getLogger(__name__)
 
 
-KNOWN = {"dvc": "3.67.1", "ray": "2.60.0"}
+KNOWN = {"dvc": "3.68.0", "ray": "2.61.0"}
 """The versions that the patches were tested with."""
 
 _RAY_RELEASES = ("2.57.", "2.58.", "2.59.", "2.60.", "2.61.")

@@ -410,8 +410,8 @@ def _exit(code: object) -> NoReturn:
 
 
 if __name__ == "__main__":
-    # From Python 3.12 on, the background thread of pyarrow's allocator causes this warning,
-    # although jemalloc prepares for forks.
+    # The background thread of pyarrow's allocator causes this warning, although jemalloc
+    # prepares for forks.
     warnings.filterwarnings(
         "ignore", "This process .* is multi-threaded", DeprecationWarning, "__main__"
     )

@@ -37,7 +37,7 @@ def files() -> dict[str, bytes]:
 
 
 def python_versions() -> str:
-    """The versions of Python that the package supports, such as `>=3.11,<3.14`."""
+    """The versions of Python that the package supports, such as `>=3.14,<3.15`."""
     if checkout.INSTALLED:
         return metadata.metadata("vsr")["Requires-Python"]
     return str(_pyproject()["project"]["requires-python"])

@@ -6,7 +6,7 @@ artifacts in `mlruns`. No result depends on MLflow: the pipeline only writes to 
 
 Read `runs.py` first. The other files, by what they do:
 
-- the store: `connection`, `lookup`, `encoding`, `ahead`
+- the store: `connection`, `database_file`, `lookup`, `encoding`, `ahead`
 - one kind of run each: `stage_runs`, `priors`, `claims`, `viewers`, `report_run`
 - models: `models`, `model_files`, `model_download`, `registry`
 - keeping projects and git branches apart: `projects`, `membership`, `aliases`

@@ -8,7 +8,7 @@ import re
 import shutil
 import sqlite3
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from http.client import responses
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,9 +17,8 @@ import filelock
 
 from pipelines import params
 from pipelines.runtime import experiments
-from pipelines.runtime.tracking import projects
+from pipelines.runtime.tracking import database_file, projects
 from pipelines.runtime.tracking.encoding import redact
-from pipelines.runtime.tracking.lookup import all_pages
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
@@ -40,9 +39,6 @@ os.environ.setdefault("MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT", "true")
 os.environ.setdefault("MLFLOW_ENABLE_PROXY_MULTIPART_DOWNLOAD", "false")
 # For `vsr ui`: the server would start eight processes for server-side jobs, which vsr never uses.
 os.environ.setdefault("MLFLOW_SERVER_ENABLE_JOB_EXECUTION", "false")
-
-KNOWN_SCHEMA = "3.17.2"
-"""The version of MLflow whose tables `_relocate_artifacts` was tested with."""
 
 OLDEST_SERVER = 3
 """The oldest major version of an MLflow server that works. Earlier ones have no logged models."""
@@ -154,7 +150,8 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
         create: create the SQLite file if it is missing; call this inside `exclusive`.
 
     Raises:
-        VSRError: the SQLite file is missing and `create` is not set, or see `_relocate_artifacts`.
+        VSRError: the SQLite file is missing and `create` is not set, or it cannot be upgraded or
+            adapted to a moved workspace.
     """
     path = sqlite_file(store)
     if path and not create and not path.exists():
@@ -168,10 +165,10 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
         logging.getLogger(noisy).setLevel(logging.WARNING)
     logging.getLogger("mlflow.store.db.utils").addFilter(_has_no_traceback)
     if path and create and not path.exists():
-        _create_database(path)
-    client = MlflowClient(tracking_uri=store, registry_uri=store)
+        database_file.create(path)
+    client = database_file.open_upgraded(path) if path else MlflowClient(store, store)
     if path and create:
-        _relocate_artifacts(client, path)
+        database_file.relocate_artifacts(client, path)
     return client
 
 
@@ -198,7 +195,7 @@ def experiment_id(
     if experiment is not None and experiment.lifecycle_stage != "deleted":
         return str(experiment.experiment_id)
     path = sqlite_file(store)
-    location = _artifacts(path, name) if path else None  # a server chooses the location itself
+    location = database_file.artifacts(path, name) if path else None  # a server chooses its own
     all_tags = {**_EXPERIMENT_TAGS, **(tags or projects.creation_tags(name))}
     try:
         if experiment is not None:
@@ -314,63 +311,3 @@ def sqlite_file(store: str) -> Path | None:
     return (
         Path(store.removeprefix("sqlite:///")).resolve() if store.startswith("sqlite:///") else None
     )
-
-
-def _create_database(path: Path) -> None:
-    """Create MLflow's SQLite file under a temporary name, then rename it.
-
-    MLflow cannot open a database whose creation was interrupted.
-    """
-    from mlflow import MlflowClient
-
-    partial = path.with_name(f".{path.name}.partial")
-    for file in path.parent.glob(f"{partial.name}*"):  # with its journal
-        file.unlink()
-    MlflowClient(f"sqlite:///{partial}", f"sqlite:///{partial}").search_experiments(max_results=1)
-    os.replace(partial, path)
-
-
-def _relocate_artifacts(client: MlflowClient, path: Path) -> None:
-    """Update the artifact locations in the database if the workspace was moved.
-
-    MLflow has no API to change them, so this writes to its tables, but only under `KNOWN_SCHEMA`.
-
-    Raises:
-        VSRError: the workspace was moved, and MLflow has another version.
-    """
-    import mlflow
-    from mlflow.entities import ViewType
-
-    moved = {}
-    for experiment in all_pages(client.search_experiments, ViewType.ALL):
-        location = experiment.artifact_location
-        ending = _artifacts(Path("/mlflow.db"), experiment.name).removeprefix("file://")
-        ours = location.startswith("file:") and location.endswith(ending)
-        if ours and location != (current := _artifacts(path, experiment.name)):
-            moved[location] = current
-    if not moved:
-        return
-    if mlflow.__version__ != KNOWN_SCHEMA:
-        raise VSRError(
-            f"{path} was moved and still names {min(moved)}, which cannot be changed under MLflow "
-            f"{mlflow.__version__}: install mlflow=={KNOWN_SCHEMA}, move the workspace back, or set "
-            "MLFLOW_TRACKING_URI to another store."
-        )
-    with closing(sqlite3.connect(path, timeout=20)) as database, database:
-        for location, current in moved.items():
-            for table, column in (
-                ("experiments", "artifact_location"),
-                ("runs", "artifact_uri"),
-                ("logged_models", "artifact_location"),
-                ("model_versions", "storage_location"),
-            ):
-                database.execute(
-                    f"UPDATE {table} SET {column} = ? || substr({column}, ?) "
-                    f"WHERE substr({column}, 1, ?) = ?",
-                    (current, len(location) + 1, len(location), location),
-                )
-
-
-def _artifacts(path: Path, experiment: str) -> str:
-    """The `file:` URI of an experiment's artifact folder, in `mlruns` beside the SQLite file."""
-    return (path.parent / "mlruns" / experiment).as_uri()

@@ -153,7 +153,7 @@ def _ensure_user_name() -> None:
         return
     try:
         getpass.getuser()
-    except (KeyError, OSError):  # OSError from Python 3.13 on
+    except OSError:
         os.environ.setdefault("USER", f"user{os.getuid()}")
 
 

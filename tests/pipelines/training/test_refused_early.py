@@ -164,6 +164,7 @@ def test_a_users_class_may_load_its_frozen_part(
 ) -> None:
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("VSR_NETWORKS", str(tmp_path / "networks"))  # as the stage does
     monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     (code := tmp_path / "net.py").write_text(OWN_CLASS)
     torch.save(torch.nn.Conv2d(3, 4, 3).state_dict(), file := tmp_path / "features.pt")

@@ -70,7 +70,9 @@ class RDGLite(RDG):
         """See `Network`. In training, the trunk has a `rehearsal`."""
         motion = buffers["motion"] * (not self.zeroed)
         frames = map(lite.Frame.of, clip.unbind(1))
-        inputs, state = self.backward_trunk.rehearsed(map(lite.Inputs, frames, motion.unbind(1)))
+        inputs, state = self.backward_trunk.rehearsed(
+            map(lite.Inputs, frames, motion.unbind(1), strict=False)
+        )
         motion = torch.stack([cast(Tensor, each.flow) for each in inputs], dim=1)
         return {"restored": self.unroll(clip, state, **buffers | {"motion": motion})[0]}
 

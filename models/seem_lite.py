@@ -77,7 +77,7 @@ class SEEMLite(LiteNetwork):
         """Run `propagate` with SEEM before and after the residual blocks."""
         masks = check_prior(self.name, "masks", clip, masks, MASK_CHANNELS)
         masks = torch.zeros_like(masks) if self.zeroed else masks
-        representations = list(map(self.seem["fr"], clip.unbind(1), masks.unbind(1)))
+        representations = list(map(self.seem["fr"], clip.unbind(1), masks.unbind(1), strict=False))
 
         def refine(direction: str, blocks: nn.Module, t: int, x: Tensor) -> Tensor:
             x = blocks(x + self.seem[f"{direction}_pre"](x, representations[t]))

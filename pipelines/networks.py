@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
 from torch import nn
@@ -26,8 +26,6 @@ from pipelines.support.importing import snapshot, user_code
 if TYPE_CHECKING:
     from pipelines.own_code.watching import Watch
     from pipelines.params import Profile
-
-Module = TypeVar("Module", bound=nn.Module)
 
 
 def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
@@ -229,7 +227,7 @@ def step_keyword(network: Network, step: int) -> dict[str, int]:
     return {"step": step} if "step" in inspect.signature(type(network).learn).parameters else {}
 
 
-def duplicate(network: Module) -> Module:
+def duplicate[Module: nn.Module](network: Module) -> Module:
     """Return an independent copy of a network, on the same device.
 
     A foreign network is created anew and given the weights. `copy.deepcopy` fails on normalised

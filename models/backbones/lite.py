@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import starmap
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import torch
 from torch import Tensor, nn
@@ -63,7 +63,6 @@ REHEARSED, REHEARSAL = 0.3, 56
 
 Carried = tuple[Tensor, Tensor]
 """The recurrent state: the estimate (N, `PHASES`, h, w) and the memory (N, `MEMORY`, h, w)."""
-State = TypeVar("State")
 Refine = Callable[[nn.Module, int, Tensor], Tensor]
 """A function that runs a trunk's residual blocks on frame t, and may add layers around them."""
 
@@ -272,7 +271,9 @@ def _held(step: Step, previous: Step) -> Step:
 
 
 @torch.no_grad()
-def rehearse(frames: int, advance: Callable[[State | None, int, int], State]) -> State | None:
+def rehearse[State](
+    frames: int, advance: Callable[[State | None, int, int], State]
+) -> State | None:
     """Run a recurrence over a `rehearsal`; return its state at frame 1, or None without one.
 
     `advance(state, before, t)` takes the state from the frame `before` to its neighbour t. The
@@ -403,7 +404,9 @@ def prepare(clip: Tensor) -> list[Frame]:
     frames: list[Frame] = []
     for part in clip.transpose(0, 1).split(together):
         batches = Frame.of(part.flatten(0, 1))
-        frames += map(Frame, *(batch.unflatten(0, part.shape[:2]).unbind() for batch in batches))
+        frames += map(
+            Frame, *(batch.unflatten(0, part.shape[:2]).unbind() for batch in batches), strict=False
+        )
     return frames
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 import torch
 from torch import Tensor, nn
@@ -23,8 +22,6 @@ SMALL_BATCH = 2**17
 
 Up to this size, the overhead of a call per frame would cost as much as its arithmetic.
 """
-
-_Features = TypeVar("_Features")
 
 
 class RecurrentFeatures(nn.Module):
@@ -87,7 +84,7 @@ class RecurrentFeatures(nn.Module):
         """
         raise NotImplementedError
 
-    def counted(self, features: Iterator[_Features]) -> Iterator[_Features]:
+    def counted[Features](self, features: Iterator[Features]) -> Iterator[Features]:
         """Yield the features of each frame, and tell `on_frame` when it has been upsampled."""
         for count, of_frame in enumerate(features, 1):
             yield of_frame

@@ -110,7 +110,15 @@ def by_gather(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Ten
     else:
         rows = max(1, BAND // (TAPS * inputs * width)) * torch.get_num_threads()
         out = torch.cat(
-            [*map(convolve, offset.split(rows, 2), mask.split(rows, 2), range(0, height, rows))],
+            [
+                *map(
+                    convolve,
+                    offset.split(rows, 2),
+                    mask.split(rows, 2),
+                    range(0, height, rows),
+                    strict=False,
+                )
+            ],
             dim=1,
         )
     return out.permute(0, 3, 1, 2)

@@ -109,7 +109,7 @@ def _other_kind(path: Path, head: bytes) -> str | None:
         try:
             with zipfile.ZipFile(path) as archive:
                 members = archive.namelist()
-        except (zipfile.BadZipFile, NotImplementedError, UnicodeDecodeError):
+        except zipfile.BadZipFile, NotImplementedError, UnicodeDecodeError:
             return None  # for PyTorch to judge
         for pattern, kind in _BY_MEMBER:
             if any(re.fullmatch(pattern, name) for name in members):

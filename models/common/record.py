@@ -38,6 +38,6 @@ def _recorded_sha256(path: Path) -> str | None:
         for part in record.get("parts", [record]):
             if "network" in part and part.get("file", _WEIGHTS) == path.name:
                 return str(part["sha256"])
-    except (OSError, ValueError, AttributeError, KeyError, TypeError):
+    except OSError, ValueError, AttributeError, KeyError, TypeError:
         pass  # there is no model.json, or another program wrote it
     return None

@@ -23,7 +23,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from dataclasses import asdict
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import torch
 from torch import Tensor, nn
@@ -295,10 +295,8 @@ def exists(name: str) -> bool:
 
 _IMPORTED: dict[str, type[Network]] = {}
 
-NetworkClass = TypeVar("NetworkClass", bound=type[Network])
 
-
-def register(name: str) -> Callable[[NetworkClass], NetworkClass]:
+def register[NetworkClass: type[Network]](name: str) -> Callable[[NetworkClass], NetworkClass]:
     """Class decorator that makes a network available to `create`.
 
     `name` must be the name of its file. A plain `nn.Module` gets the defaults of `Network`.

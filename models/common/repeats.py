@@ -9,14 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
-
-Item = TypeVar("Item")
 
 _WEIGHTS: ContextVar[list[int] | None] = ContextVar("weights", default=None)
 
 
-def alike(rounds: Iterable[Item]) -> Iterator[Item]:
+def alike[Item](rounds: Iterable[Item]) -> Iterator[Item]:
     """Yield the rounds of a loop that all cost the same; inside `abridged`, only the first.
 
     The shapes of the loop's results must not depend on the skipped rounds.

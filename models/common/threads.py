@@ -7,13 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import takewhile
 from threading import Event
-from typing import TypeVar
 
 import torch
 
 from models.native.recycling import recycling
-
-Item = TypeVar("Item")
 
 
 @contextmanager
@@ -38,7 +35,7 @@ def use_one_core() -> None:
     torch.set_num_threads(1)
 
 
-def run_both(
+def run_both[Item](
     first: Iterator[Item], second: Iterator[Item], device: torch.device
 ) -> tuple[list[Item], Iterator[Item]]:
     """Run two iterators that do not depend on each other.
@@ -85,7 +82,7 @@ def run_both(
             raise
 
 
-def _consume(items: list[Item]) -> Iterator[Item]:
+def _consume[Item](items: list[Item]) -> Iterator[Item]:
     """Yield the items, and drop the reference to each so that it is freed after its use."""
     while items:
         yield items.pop(0)

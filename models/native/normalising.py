@@ -131,8 +131,8 @@ def _normalise_pixels_backward(
             for index, error in enumerate(errors):
                 of_weight[index].add_product(error, normalised[index])
                 of_bias[index].value += error
-            weighted = list(map(mul, errors, row.load(weight)))
-            mean, slope = row.mean(weighted), row.mean(map(mul, weighted, normalised))
+            weighted = list(map(mul, errors, row.load(weight), strict=False))
+            mean, slope = row.mean(weighted), row.mean(map(mul, weighted, normalised, strict=False))
             pairs = zip(weighted, normalised, strict=True)
             row.store(of_x[pixel], [(each - mean - value * slope) * scale for each, value in pairs])
         for index, totals in enumerate((of_weight, of_bias)):
@@ -165,7 +165,7 @@ class _Row:
         mean = self.mean(values)
         pairs = zip(self.masks.values(), values, strict=True)
         centred = [self._code.zeros.unless(mask, value - mean) for mask, value in pairs]
-        scale = eps.like(1.0) / (self.mean(map(mul, centred, centred)) + eps).sqrt()
+        scale = eps.like(1.0) / (self.mean(map(mul, centred, centred, strict=False)) + eps).sqrt()
         return [value * scale for value in centred], scale
 
 

@@ -107,5 +107,5 @@ def _show(preview: Preview, page: Path) -> None:
     name, *widths = (max(map(len, column)) for column in zip(*rows, strict=True))
     print()
     for first, *cells in rows:
-        print(first.ljust(name), *map(str.rjust, cells, widths), sep="   ")
+        print(first.ljust(name), *map(str.rjust, cells, widths, strict=False), sep="   ")
     print(*filter(None, ["", preview.verdict]), f"See them on your clip: {page}", sep="\n")

@@ -17,13 +17,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path, PurePosixPath
-from typing import Any, TypeVar
+from typing import Any
 
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
-
-T = TypeVar("T")
-U = TypeVar("U")
 
 _CONNECTIONS = 16
 _ATTEMPTS = 3
@@ -112,7 +109,7 @@ class Folder:
                         folders.append(entry.name)
                     elif entry.is_file():
                         files.append(entry.name)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             reason = "is not a folder" if self.path.exists() else "does not exist"
             raise VSRError(f"{self.path} {reason}: give a folder of clips.") from None
         except OSError as error:
@@ -350,7 +347,7 @@ def natural(name: str) -> tuple[tuple[tuple[int, int, str], ...], str]:
     ), name
 
 
-def map_concurrently(function: Callable[[T], U], items: Iterable[T]) -> list[U]:
+def map_concurrently[T, U](function: Callable[[T], U], items: Iterable[T]) -> list[U]:
     """Map an I/O-bound function over items in several threads, keeping their order."""
     with ThreadPoolExecutor(_CONNECTIONS) as pool:
         return list(pool.map(function, items))

@@ -13,7 +13,7 @@ MAX_FRAMES, MAX_BYTES = 32, 2**26
 """Limits on the frames read in advance. `MAX_FRAMES` covers the next pass of `vsr restore`."""
 
 
-def read_ahead(frames: Generator[np.ndarray, None, None]) -> Iterator[np.ndarray]:
+def read_ahead(frames: Generator[np.ndarray]) -> Iterator[np.ndarray]:
     """Yield the generator's frames, reading them in advance in a background thread.
 
     If the generator fails, its error is raised after all earlier frames have been yielded.

@@ -12,7 +12,7 @@ import platform
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -47,7 +47,6 @@ __all__ = [
     "finished",
 ]
 
-T = TypeVar("T")
 
 _MAX_OPEN = 16
 """Maximum number of shards that a store keeps open when it reads local copies of remote files.
@@ -277,7 +276,7 @@ def _map_shard(path: Path) -> tuple[pa.ipc.RecordBatchFileReader, int]:
     return pa.ipc.open_file(pa.memory_map(str(path)), options=READ_OPTIONS), inode
 
 
-def _open(
+def _open[T](
     path: Path, read: Callable[[Path], T], local: Path | None = None, repair: bool = True
 ) -> T:
     """Read a file of a store, once more if it is damaged and can be repaired."""

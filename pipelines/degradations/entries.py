@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from pipelines.params.degradations import Drawn, Range
 from pipelines.support.errors import VSRError
@@ -13,7 +13,6 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:
     from numpy.random import Generator
 
-T = TypeVar("T")
 
 Entry = dict[str, Any]
 """A step's `op` and drawn values. Values that differ between frames are lists under `frames`."""
@@ -96,7 +95,9 @@ def random_walk(start: float, within: Range, generator: Generator, count: int) -
     return values
 
 
-def choose(options: Sequence[T], generator: Generator, shares: Sequence[float] | None = None) -> T:
+def choose[T](
+    options: Sequence[T], generator: Generator, shares: Sequence[float] | None = None
+) -> T:
     """Draw one of the options, uniformly or with the probabilities `shares`."""
     # NumPy needs the sum to be closer to 1 than params.yaml does.
     exact = None if shares is None else [share / math.fsum(shares) for share in shares]

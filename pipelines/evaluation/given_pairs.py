@@ -53,7 +53,7 @@ class IngestGiven:
 
 def _sampled_frames(
     clip: SourceClip, samples: Sequence[int], count: int
-) -> Generator[np.ndarray | None, None, None]:
+) -> Generator[np.ndarray | None]:
     """Yield one item per frame of a clip: the frame if its index is in `samples`, else None."""
     if isinstance(clip.location, Frames):
         names = tuple(clip.location.names[index] for index in samples)

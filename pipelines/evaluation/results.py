@@ -23,7 +23,7 @@ import urllib.parse
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -371,9 +371,6 @@ class Cell(Result):
         return samples(self.folder)
 
 
-T = TypeVar("T", bound=Record)
-
-
 def samples(folder: Path) -> dict[str, Path]:
     """Return the folders of sample images inside a result folder, keyed by clip name and sorted."""
     return {urllib.parse.unquote(path.name): path for path in sorted((folder / SAMPLES).glob("*"))}
@@ -637,7 +634,7 @@ def _read(folder: Path, name: str) -> dict[str, object]:
     return content
 
 
-def _parse(kind: type[T], content: object, folder: Path, name: str) -> T:
+def _parse[T: Record](kind: type[T], content: object, folder: Path, name: str) -> T:
     try:
         return kind.model_validate(content)
     except ValidationError as error:

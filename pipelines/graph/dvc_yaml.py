@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from pipelines.graph import generated_params
 from pipelines.graph.kind import Input, Output, Param, StageKind
@@ -13,8 +13,6 @@ from pipelines.graph.kinds import preflight, report
 from pipelines.graph.registry import all_kinds
 from pipelines.graph.study import Study
 from pipelines.support import checkout
-
-Declared = TypeVar("Declared", Input, Param)
 
 _HEADING = """\
 # The stage graph, generated from the declarations in pipelines/graph/kinds.
@@ -118,7 +116,7 @@ def _key(param: Param) -> str:
     return f"${{item.{param.slot}}}" if param.slot else str(param.key)
 
 
-def _one_per_slot(declared: Iterable[Declared]) -> Iterator[Declared]:
+def _one_per_slot[Declared: (Input, Param)](declared: Iterable[Declared]) -> Iterator[Declared]:
     taken = set()
     for each in declared:
         if each.slot is None or each.slot not in taken:

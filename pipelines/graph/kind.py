@@ -17,7 +17,7 @@ from enum import Enum, auto
 from fnmatch import fnmatchcase
 from functools import cache
 from types import MappingProxyType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from pipelines.graph.run import Run
 from pipelines.graph.sizes import CorpusSize, StoreSize
@@ -25,8 +25,6 @@ from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
 from pipelines.params import OwnMetric, Params, Schedule, Split
 from pipelines.support import layout
-
-T = TypeVar("T")
 
 _VALUE = re.compile(r"\$\{item\.(\w+)\}")
 
@@ -313,7 +311,7 @@ class StageKind:
         return fitting[0] if fitting else Param(key)
 
 
-def _closest(text: str, declared: Iterable[T], template: Callable[[T], str]) -> list[T]:
+def _closest[T](text: str, declared: Iterable[T], template: Callable[[T], str]) -> list[T]:
     """Those of the `declared` whose template can give `text`, and has the most fixed characters."""
     by_length: dict[int, list[T]] = {}
     for each in declared:

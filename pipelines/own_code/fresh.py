@@ -116,7 +116,7 @@ def _serve(descriptor: int, relay_descriptor: int | None = None) -> None:
         importlib.import_module(module)  # once, instead of in every fork
         try:
             result = forked.call_once(partial(_call, request))
-        except (forked.ProcessFailed, loading.OwnCodeError):
+        except forked.ProcessFailed, loading.OwnCodeError:
             result = None
         connection.send_bytes(pickle.dumps(result))
 

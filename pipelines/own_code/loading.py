@@ -9,12 +9,10 @@ import inspect
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.importing import user_code
-
-T = TypeVar("T")
 
 
 class OwnCodeError(VSRError):
@@ -26,7 +24,7 @@ def explained(failure: str, remedy: str = "correct that") -> Iterator[None]:
     """Turn an exception in the block into an `OwnCodeError` that names the user's file and line."""
     try:
         yield
-    except (OwnCodeError, bdb.BdbQuit):
+    except OwnCodeError, bdb.BdbQuit:
         raise
     except VSRError as error:
         raise OwnCodeError(f"{failure}: {error}") from error
@@ -58,7 +56,7 @@ def imported(reference: str, root: Path) -> Iterator[Callable[..., Any]]:
         yield code
 
 
-def create(reference: str, root: Path, call: Callable[[Callable[..., Any]], T]) -> T:
+def create[T](reference: str, root: Path, call: Callable[[Callable[..., Any]], T]) -> T:
     """Import a user's class or function, and return `call(code)`. Raises like `imported`.
 
     A class may look others up in a registry, which only an `__init__.py` that was put off would
@@ -83,7 +81,7 @@ def parameters_of(code: Callable[..., Any]) -> Mapping[str, inspect.Parameter] |
     """The parameters of a function or constructor; None for compiled code that states none."""
     try:
         return inspect.signature(code).parameters
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

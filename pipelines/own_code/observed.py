@@ -145,7 +145,7 @@ def parse(content: bytes) -> frozenset[Use]:
     for line in content.splitlines():
         try:
             uses.add(Use(*map(str, json.loads(line))))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             continue
     return frozenset(uses)
 

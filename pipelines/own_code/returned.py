@@ -70,7 +70,7 @@ def return_line(code: Any) -> str | None:
         code = inspect.unwrap(code)
         lines, first = inspect.getsourcelines(code)
         tree = ast.parse(textwrap.dedent("".join(lines)))
-    except (OSError, TypeError, SyntaxError):
+    except OSError, TypeError, SyntaxError:
         return None
     returns = [node for node in ast.walk(tree) if isinstance(node, ast.Return)]
     statement = returns[0] if len(returns) == 1 else tree.body[0]

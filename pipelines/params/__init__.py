@@ -102,8 +102,6 @@ from pipelines.params.splits import splits
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
 
-T = TypeVar("T")
-
 VERSION = 3
 """The current format version of params.yaml, stated by its key `version`. A file without that key
 has version 2, or 1 if it contains the recipes and methods itself."""
@@ -423,7 +421,7 @@ def _faults(error: ValidationError, path: Path) -> str:
     return "\nerror: ".join(dict.fromkeys(lines))
 
 
-def entry(kind: str, entries: dict[str, T], name: str) -> T:
+def entry[T](kind: str, entries: dict[str, T], name: str) -> T:
     """Return `entries[name]` from a section of params.yaml.
 
     `kind` names such an entry in the error message, e.g. "corpus".

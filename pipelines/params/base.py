@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import Annotated, Any, Literal, TypeVar
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
-
-T = TypeVar("T")
 
 
 def _check_name(name: str) -> str:
@@ -24,7 +22,7 @@ Seed = Annotated[int, Field(ge=0, lt=2**63)]
 """A seed that numpy and torch accept."""
 
 
-def _check_unique(names: list[T]) -> list[T]:
+def _check_unique[T](names: list[T]) -> list[T]:
     repeated = next((name for index, name in enumerate(names) if name in names[:index]), None)
     if repeated is not None:
         raise ValueError(f"{repeated!r} is listed twice: remove one")

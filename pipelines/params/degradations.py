@@ -96,7 +96,7 @@ Mode = Literal["area", "bilinear", "bicubic"]
 K = TypeVar("K")
 
 
-def _shares(shares: dict[K, float]) -> dict[K, float]:
+def _shares[K](shares: dict[K, float]) -> dict[K, float]:
     """Return probabilities unchanged, or raise `ValueError` if they do not add up to 1."""
     if abs(sum(shares.values()) - 1) > 1e-6:
         raise ValueError(f"the shares must add up to 1, not {sum(shares.values()):g}")

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import TypeVar
 
 import torch
 from torch import Tensor
 
 from pipelines.support.machine.uploads import Uploads, gpu_module, to_device
 
-Result = TypeVar("Result")
 
-
-def computed_on(
+def computed_on[Result](
     device: str, compute: Callable[[Tensor], Result], batches: Iterable[Tensor]
 ) -> Iterator[Result]:
     """Yield `compute(batch)` for batches that are on the host, each after a copy to the device.

@@ -204,7 +204,7 @@ def _clip_flops(
         count = math.prod(
             len(range(0, w - s, s - o)) + 1 for w, s, o in zip(wholes, sizes, overlaps, strict=True)
         )
-        length, rows, columns = map(min, wholes, sizes)
+        length, rows, columns = map(min, wholes, sizes, strict=False)
         total, deform = _count(network, length, rows, columns, size, device)
         return count * total, count * deform
     if network.window or network.wraps_foreign and network.causal:

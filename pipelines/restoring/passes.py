@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import islice
-from typing import TypeVar
 
 import numpy as np
 
@@ -14,9 +13,6 @@ from models.backbones.chunked import ChunkedNetwork
 from models.backbones.framewise import FramewiseNetwork
 from models.backbones.online import OnlineNetwork
 from pipelines.support.errors import VSRError
-
-Item = TypeVar("Item")
-
 
 Input = tuple[np.ndarray, dict[str, np.ndarray]]
 """The network's input for one frame: the frame, and its priors by name."""
@@ -68,7 +64,7 @@ def check_passes(network: Network, window: int, overlap: int) -> None:
         )
 
 
-def passes_of(
+def passes_of[Item](
     network: Network,
     frames: Iterable[Item],
     window: int,
@@ -97,7 +93,7 @@ def chunks_of(network: Network) -> tuple[int, int]:
     return (network.chunk, network.ahead) if isinstance(network, ChunkedNetwork) else (1, 0)
 
 
-def steps(
+def steps[Item](
     frames: Iterable[Item],
     period: int | None = None,
     warm_up: int = 1,
@@ -127,7 +123,7 @@ def steps(
         index += count
 
 
-def windows(
+def windows[Item](
     frames: Iterable[Item],
     window: int,
     overlap: int,

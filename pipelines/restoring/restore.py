@@ -33,7 +33,7 @@ from torch import Tensor
 
 from models import Network
 from pipelines.clips.levels import to_frame
-from pipelines.restoring.passes import Input, Item, carries_state, passes_of
+from pipelines.restoring.passes import Input, carries_state, passes_of
 from pipelines.restoring.runners import Runner, prepared
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import PLAIN, Speed
@@ -106,7 +106,7 @@ def restore(
     yield from restore_passes(run, passes, size, tile, tile_overlap, begin)
 
 
-def _after(
+def _after[Item](
     passes: Iterable[tuple[list[Item], int, int]], frames: int
 ) -> Iterator[tuple[list[Item], int, int]]:
     """Skip the passes that restore the first `frames` frames."""

@@ -25,7 +25,7 @@ from models.common.window import neighbours
 from models.native.recycling import recycling
 from pipelines.clips.levels import to_tensor
 from pipelines.priors import kinds
-from pipelines.restoring.passes import Input, Item, can_mirror
+from pipelines.restoring.passes import Input, can_mirror
 from pipelines.restoring.speed import Speed, accelerate, running
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
@@ -117,7 +117,9 @@ class Runner:
         for frame in islice(self.each(frames, clip, []), kept.start, kept.stop):
             yield frame[0].float()
 
-    def each(self, results: Iterator[Item], clip: Tensor, blocks: list[object]) -> Iterator[Item]:
+    def each[Item](
+        self, results: Iterator[Item], clip: Tensor, blocks: list[object]
+    ) -> Iterator[Item]:
         """Yield a network's restored frames, computed within `running` and `recycling(blocks)`."""
         while True:
             with self.running(clip), recycling(blocks):

@@ -34,7 +34,9 @@ def examine() -> Iterator[Check]:
     python = ".".join(map(str, sys.version_info[:3]))
     required = package.python_versions()
     supported = python in SpecifierSet(required)
-    yield Check("python", supported, python + ("" if supported else f", but {required} is required"))
+    yield Check(
+        "python", supported, python + ("" if supported else f", but {required} is required")
+    )
     git = shutil.which("git")
     yield Check("git", bool(git), git or "not installed, but DVC needs it: install git")
     yield _run("checkout", _checkout)

@@ -16,6 +16,6 @@ def git(root: Path, *arguments: str) -> str | None:
             errors="replace",
             timeout=30,
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     return process.stdout.strip() if process.returncode == 0 else None

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from pipelines.clips.store import Store
 from pipelines.runtime import resources
@@ -19,8 +18,6 @@ from pipelines.runtime.ray import devices_used
 from pipelines.runtime.resources import may_use_gpu
 from pipelines.support import checkout, settings
 from pipelines.support.machine import numerics
-
-T = TypeVar("T")
 
 SMALL = settings.SMALL_SECONDS.name
 
@@ -85,7 +82,7 @@ def choose_placement(
         yield _note_device(Place("cuda" if share else "cpu", share, here=False), work)
 
 
-def on_worker(function: Callable[[], T], reserve: bool = False) -> T:
+def on_worker[T](function: Callable[[], T], reserve: bool = False) -> T:
     """Call a function that builds a network, and return its result.
 
     If the user has set a Ray cluster, the function runs on one of its workers, which have the GPUs

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 import psutil
 
-T = TypeVar("T")
 
-
-def descendants(
+def descendants[T](
     call: Callable[[psutil.Process], T], pid: int | None = None
 ) -> dict[psutil.Process, T]:
     """The result of `call` for each descendant of the process `pid`, or of this one.

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Generic
+from typing import Any
 
 from pipelines.clips.storage.writer import is_finished
 from pipelines.clips.store import Store
@@ -18,11 +18,11 @@ from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used, store_builder
 from pipelines.runtime.reuse import earlier
-from pipelines.runtime.workers import Job, Worker
+from pipelines.runtime.workers import Worker
 
 
 @dataclass(frozen=True, kw_only=True)
-class ClipWork(Generic[Job]):
+class ClipWork[Job]:
     """Work that makes one clip of a new store from each of some clips of another store.
 
     Attributes:

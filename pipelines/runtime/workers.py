@@ -12,7 +12,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cache
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from pipelines.runtime import ledger
 from pipelines.runtime.resources import cores, parallel_stages
@@ -24,16 +24,13 @@ from pipelines.support.machine.numerics import one_thread
 
 log = logging.getLogger(__name__)
 
-Job = TypeVar("Job")
-Result = TypeVar("Result")
-Received = TypeVar("Received", contravariant=True)
 
-Worker = Callable[[Job], Iterator[Result]]
+type Worker[Job, Result] = Callable[[Job], Iterator[Result]]
 """A function that processes one clip's job and yields results as they become ready."""
 
 
 @dataclass(frozen=True)
-class SizedTask(Generic[Result]):
+class SizedTask[Result]:
     """A task for `ray.ordered.Workers.chain` that states the size of its results.
 
     The size lets `chain` limit the disk space of waiting results. Such a task can also continue
@@ -53,7 +50,7 @@ class SizedTask(Generic[Result]):
         return self.run(*state)
 
 
-class Sink(Protocol[Received]):
+class Sink[Received](Protocol):
     """Receives the workers' results on the driver."""
 
     def receive(self, clip: str, value: Received) -> int:
@@ -69,7 +66,7 @@ class Sink(Protocol[Received]):
         ...
 
 
-def run_here(
+def run_here[Job, Result](
     jobs: Mapping[str, Job],
     factory: Callable[[], Worker[Job, Result]],
     sink: Sink[Result],

@@ -12,12 +12,9 @@ from decimal import Decimal
 from numbers import Integral, Real
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Any, ParamSpec, TypeVar, get_args, get_type_hints
+from typing import Any, get_args, get_type_hints
 
 from pipelines.support.errors import VSRError
-
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
 _DESCRIPTIONS: dict[object, str] = {
     bool: "True or False",
@@ -30,7 +27,9 @@ _DESCRIPTIONS: dict[object, str] = {
 }
 
 
-def converting(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+def converting[**Arguments, Result](
+    function: Callable[Arguments, Result],
+) -> Callable[Arguments, Result]:
     """A decorator that passes every argument through `convert`."""
     signature, types = inspect.signature(function), get_type_hints(function)
 

@@ -13,16 +13,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from pipelines.support.errors import VSRError
 
-Value = TypeVar("Value")
-Default = TypeVar("Default")
-
 
 @dataclass
-class Setting(Generic[Value, Default]):
+class Setting[Value, Default]:
     """An environment variable. `expected` completes the error message "set it to …"."""
 
     name: str
@@ -46,7 +42,7 @@ class Setting(Generic[Value, Default]):
         raise VSRError(f"{self.name} is {text!r}: set it to {self.expected}.")
 
 
-def integer(
+def integer[Default](
     name: str, default: Default, expected: str = "a whole number, at least 1", least: int = 1
 ) -> Setting[int, Default]:
     """Declare a variable that holds an integer of at least `least`."""
@@ -57,7 +53,7 @@ _ON = ("true", "yes", "on")
 _OFF = ("0", "false", "no", "off")
 
 
-def switch(name: str, default: Default) -> Setting[bool, Default]:
+def switch[Default](name: str, default: Default) -> Setting[bool, Default]:
     """Declare a variable that is on (1, true, yes, on) or off (0, false, no, off), in any case."""
     expected = "1 or 0 (true, yes, on, false, no and off work too)"
     return Setting(name, default, _is_on, expected, _is_switch)

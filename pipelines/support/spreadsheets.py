@@ -6,11 +6,8 @@ import csv
 import io
 import re
 from collections.abc import Collection, Iterable
-from typing import TypeVar
 
 from pipelines.support.text import visible
-
-T = TypeVar("T")
 
 _FORMULA = re.compile(r"\s*[=+\-@＝＋－＠]|[\t\r\n]")
 _NUMBER = re.compile(r"[+-]?\d+(\.\d*)?([eE][+-]?\d+)?")
@@ -40,7 +37,7 @@ def to_csv(rows: Iterable[Iterable[object]]) -> str:
     return text.getvalue()
 
 
-def as_text(value: T) -> T | str:
+def as_text[T](value: T) -> T | str:
     """Prefix an apostrophe to text that a spreadsheet would read as a formula.
 
     Numbers and all other values are returned unchanged. See OWASP, "CSV Injection".

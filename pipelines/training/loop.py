@@ -122,9 +122,10 @@ def fit(
     if resume is not None:
         start = _restore(task, selection, resume)
         variables.restore(resume.get("variables"))
-    validation_group = (
-        distributed.new_group(backend="gloo", timeout=_VALIDATION_TIMEOUT) if world > 1 else None
-    )
+    validation_group = None
+    if world > 1:
+        validation_group = distributed.new_group(backend="gloo", timeout=_VALIDATION_TIMEOUT)
+        assert isinstance(validation_group, distributed.ProcessGroup)  # all ranks are members
 
     validates = on_validate is not None or recipe is not None
 

@@ -250,7 +250,7 @@ def is_damaged(file: BinaryIO) -> bool:
     try:
         with zipfile.ZipFile(file) as archive:
             return archive.testzip() is not None
-    except (zipfile.BadZipFile, EOFError, ValueError):
+    except zipfile.BadZipFile, EOFError, ValueError:
         file.seek(0)
         return file.read(2) in (b"PK", b"\0\0", b"")  # anything else is no archive at all
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import torch
 from torch import Tensor, nn
@@ -12,11 +12,8 @@ from pipelines.training.batches.batch import Batch
 from pipelines.training.learners import Learner
 from pipelines.training.monitoring import Images, Metrics
 
-View = TypeVar("View")
-Validated = TypeVar("Validated")
 
-
-class Task(Protocol[View, Validated]):
+class Task[View, Validated](Protocol):
     """The networks to train, their data and their losses.
 
     A task may also have `processes`, the `SampleProcesses` that its batches need. The loop starts

@@ -252,7 +252,7 @@ def _has_all(text: str, shipped: str) -> bool:
             for name, entry in theirs.items()
             if isinstance(entry, dict)
         )
-    except (yaml.YAMLError, AttributeError):  # ruamel.yaml accepts more, or names the fault
+    except yaml.YAMLError, AttributeError:  # ruamel.yaml accepts more, or names the fault
         return False
 
 
@@ -439,7 +439,7 @@ def _in_layout_of(original: str, dumped: str) -> str:
     for kind, old_start, old_end, new_start, new_end in matcher.get_opcodes():
         before, after = old[old_start:old_end], new[new_start:new_end]
         if kind == "equal":
-            lines += map(_as_written, before, after)
+            lines += map(_as_written, before, after, strict=False)
             continue
         content = [line for line in before if not _is_spacing(line)]
         is_rewrapped = sum(old_words[old_start:old_end], ()) == sum(
@@ -488,7 +488,7 @@ def _same(first: Any, second: Any) -> bool:
     if isinstance(first, dict) and isinstance(second, dict):
         return first.keys() == second.keys() and not _differences(first, second)
     if isinstance(first, list) and isinstance(second, list):
-        return len(first) == len(second) and all(map(_same, first, second))
+        return len(first) == len(second) and all(map(_same, first, second, strict=True))
     return repr(first) == repr(second)
 
 

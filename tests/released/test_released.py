@@ -5,7 +5,9 @@ from __future__ import annotations
 import functools
 import json
 import shutil
+import sqlite3
 import tarfile
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -213,6 +215,29 @@ def test_mlflow_has_the_runs_and_continues_them(release: str, workspace: Path) -
     assert run == runs["plain"]
     run.artifact(workspace / "params.yaml")
     assert len(list((workspace / "mlruns").rglob("params.yaml"))) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", [LAST])
+@pytest.mark.parametrize("revision", [None, "of_a_later_mlflow"])
+def test_mlflow_keeps_its_former_file(release: str, revision: str | None, workspace: Path) -> None:
+    def content(file: Path) -> list[str]:
+        with closing(sqlite3.connect(file)) as database:
+            return list(database.iterdump())
+
+    file = workspace / "mlflow.db"
+    if revision:
+        with closing(sqlite3.connect(file)) as database, database:
+            database.execute("UPDATE alembic_version SET version_num = ?", (revision,))
+    before = content(file)
+    if revision:
+        with pytest.raises(VSRError, match="cannot upgrade .*of_a_later_mlflow"):
+            tracking.preflight()
+        assert content(file) == before and not list(workspace.glob("mlflow.db.*-*"))
+    else:
+        tracking.preflight()
+        (former,) = workspace.glob("mlflow.db.*-*")
+        assert content(former) == before != content(file)
 
 
 @pytest.mark.slow

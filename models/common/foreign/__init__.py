@@ -60,7 +60,7 @@ _resolved = functools.cache(Path.resolve)
 def _file_of(module_type: type) -> Path | None:
     try:
         return _resolved(Path(inspect.getfile(module_type)))
-    except (TypeError, OSError):  # defined in a notebook, or in an extension
+    except TypeError, OSError:  # defined in a notebook, or in an extension
         return None
 
 
@@ -68,7 +68,7 @@ def _file_of(module_type: type) -> Path | None:
 def _is_high_level(file: Path) -> bool:
     try:
         tree = ast.parse(file.read_bytes())
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return False
     names: list[str] = []
     for node in ast.walk(tree):

@@ -178,7 +178,7 @@ def names_in(code: CodeType) -> list[str]:
 
 
 def _same_objects(first: Collection[object], second: Collection[object]) -> bool:
-    return len(first) == len(second) and all(map(operator.is_, first, second))
+    return len(first) == len(second) and all(map(operator.is_, first, second, strict=True))
 
 
 def _restore_dict(current: dict[Any, Any], saved: dict[Any, Any]) -> None:

@@ -150,7 +150,7 @@ def options_of(state: Mapping[str, Tensor]) -> Options | None:
             "context": state["middle_block.1.transformer_blocks.0.attn2.to_k.weight"].shape[1],
             "latents": state[_HINT].shape[1],
         }
-    except (KeyError, IndexError):
+    except KeyError, IndexError:
         return {}  # the comparison with the published network then says what is missing
     return {option: value for option, value in found.items() if value != getattr(DENOISER, option)}
 

@@ -6,7 +6,6 @@ The modules of this package register themselves here.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.params.corpora import Described
@@ -14,12 +13,11 @@ from pipelines.params.corpora import Described
 Layout = Callable[..., list[SourceClip]]
 """A function that lists the clips of a corpus, given the corpus and its source's `Place`."""
 
-L = TypeVar("L", bound=Layout)
 
 LAYOUTS: dict[type[Described], Layout] = {}
 
 
-def register(*schemas: type[Described]) -> Callable[[L], L]:
+def register[L: Layout](*schemas: type[Described]) -> Callable[[L], L]:
     """Return a decorator that registers a function to list the clips of these kinds of corpora."""
 
     def decorate(layout: L) -> L:

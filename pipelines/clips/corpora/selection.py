@@ -5,7 +5,6 @@ from __future__ import annotations
 import fnmatch
 from collections.abc import Collection
 from pathlib import Path, PurePosixPath
-from typing import TypeVar
 
 from pipelines.clips import lists, video
 from pipelines.clips.corpora.source_clips import listed
@@ -13,8 +12,6 @@ from pipelines.clips.places import Folder, Place
 from pipelines.clips.video.images import PICTURES
 from pipelines.params.corpora import Described, OwnClips
 from pipelines.support.errors import VSRError
-
-AnyCorpus = TypeVar("AnyCorpus", bound=Described)
 
 
 def list_file(corpus: Described, root: Path) -> Path | None:
@@ -24,7 +21,7 @@ def list_file(corpus: Described, root: Path) -> Path | None:
     return None
 
 
-def located(corpus: AnyCorpus, root: Path) -> AnyCorpus:
+def located[AnyCorpus: Described](corpus: AnyCorpus, root: Path) -> AnyCorpus:
     """Return the corpus with the path of its list file resolved against the workspace `root`."""
     file = list_file(corpus, root)
     return corpus.model_copy(update={"listed_in": str(file)}) if file else corpus

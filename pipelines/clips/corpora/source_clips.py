@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import chain
-from typing import Literal, TypeVar, cast
+from typing import Literal, cast
 
 from pipelines import params
 from pipelines.clips import gbuffers
@@ -34,9 +34,6 @@ _MAX_HEADERS = 1000
 
 _MAX_NAMED = 50
 """Maximum number of faulty clips that an error names."""
-
-T = TypeVar("T")
-U = TypeVar("U")
 
 
 @dataclass(frozen=True)
@@ -229,7 +226,7 @@ def frame_count(location: object) -> int:
     return len(location.kept)
 
 
-def for_each(
+def for_each[T, U](
     function: Callable[[T], U], items: Iterable[T], *, concurrently: bool = False
 ) -> list[U]:
     """Map a function over the clips of a corpus, and report all their errors together.

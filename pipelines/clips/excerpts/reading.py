@@ -25,7 +25,7 @@ from pipelines.clips.video.fields import CYCLE, Fields
 from pipelines.clips.video.images import to_uint8
 from pipelines.clips.video.probing import VideoInfo, frame_rate, probe
 from pipelines.clips.video.process import damaged
-from pipelines.clips.video.reader import rotated
+from pipelines.clips.video.reader import fraction, rotated
 from pipelines.clips.video.seeking import open_at
 from pipelines.params import Excerpts, Split
 from pipelines.params.base import optional
@@ -182,7 +182,7 @@ def _decode_video(path: Path, request: Request, crop: _Crop) -> Iterator[_Decode
     skipped = start.frame if start.stamp is None else 0
     decoded = _Decoded(info=info, conversions=_colour_conversions(info))
     with open_at(path, start.stamp) as (file, frames):
-        base = Fraction(file.stream.time_base or 1)
+        base = fraction(file.stream.time_base) or Fraction(1)
 
         def timed() -> Iterator[av.VideoFrame]:
             stamps = []

@@ -160,7 +160,7 @@ def _measure_images(location: Frames, stretch: Stretch, first: int) -> Piece:
 def _measure_video(path: Path, stretch: Stretch, first: int) -> Piece:
     to_thumbnail, to_columns, to_luma = _thinner("rgb24"), _thinner("gray"), _thinner("gray")
 
-    def seen() -> Generator[Seen, None, None]:
+    def seen() -> Generator[Seen]:
         with open_at(path, stretch.start, rough=True) as (_, frames):
             beyond = 0
             for number, frame in enumerate(frames, first):
@@ -177,7 +177,8 @@ def _measure_video(path: Path, stretch: Stretch, first: int) -> Piece:
         return stretch.end is None or row[0] < stretch.end  # type: ignore[operator]
 
     with closing(seen()) as decoded:
-        return Piece(np.fromiter(takewhile(is_inside, measure(decoded)), MEASURES))
+        rows = takewhile(is_inside, measure(decoded))
+        return Piece(np.fromiter(rows, MEASURES))
 
 
 def _thinner(pixels: str) -> Callable[[av.VideoFrame, int, int], np.ndarray]:

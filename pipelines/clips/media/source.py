@@ -145,7 +145,7 @@ class Footage:
             )
         )
 
-    def _images(self, alpha: Alpha) -> Generator[np.ndarray, None, None]:
+    def _images(self, alpha: Alpha) -> Generator[np.ndarray]:
         images = (
             decode_picture(
                 (self.place or Folder(file.parent)).read(file.name),

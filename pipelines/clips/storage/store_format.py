@@ -130,7 +130,7 @@ def is_whole(reader: pa.ipc.RecordBatchFileReader, clip: Clip) -> bool:
                 )
     except MemoryError:
         raise
-    except (pa.ArrowException, OSError, ValueError, TypeError, LookupError):
+    except pa.ArrowException, OSError, ValueError, TypeError, LookupError:
         return False
     return digest.hexdigest() == clip.sha256
 

@@ -195,7 +195,7 @@ def is_damaged(folder: Path, name: str) -> bool:
             return False
         with pa.memory_map(str(part_path(folder, name))) as source:
             return not is_whole(pa.ipc.open_file(source, options=READ_OPTIONS), clip)
-    except (pa.ArrowException, OSError, ValueError):
+    except pa.ArrowException, OSError, ValueError:
         return True
 
 

@@ -80,7 +80,7 @@ class _Layer:
             self.bends[0], np.cos(self.pace * time), self.bends[1], np.sin(self.pace * time), 0
         )
         texels = cv2.transform(pixels, affine) + bend
-        return cv2.remap(self.texture, texels, None, cv2.INTER_CUBIC, borderMode=cv2.BORDER_REFLECT)  # type: ignore[call-overload]
+        return cv2.remap(self.texture, texels, None, cv2.INTER_CUBIC, borderMode=cv2.BORDER_REFLECT)
 
 
 def clips(spec: Collage) -> list[tuple[str, Split]]:

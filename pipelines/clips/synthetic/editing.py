@@ -49,12 +49,12 @@ def hold(rng: Generator, clip: np.ndarray) -> np.ndarray:
 
 def dissolve(rng: Generator, clip: np.ndarray) -> np.ndarray:
     """A dissolve, or a cut, to the clip upside down and in reverse."""
-    return clip + _ramp(rng, clip, rng.choice([1, 8, 16, 32])) * (clip[::-1, ::-1] - clip)
+    return clip + _ramp(rng, clip, int(rng.choice([1, 8, 16, 32]))) * (clip[::-1, ::-1] - clip)
 
 
 def subtitles(rng: Generator, clip: np.ndarray) -> np.ndarray:
     """Text that appears or disappears in front of the footage."""
-    opacity = _ramp(rng, clip, rng.choice([1, 1, 5])) * _text(rng, clip, lines=2)
+    opacity = _ramp(rng, clip, int(rng.choice([1, 1, 5]))) * _text(rng, clip, lines=2)
     return clip + opacity * (rng.choice([0, 235, 255]) - clip)
 
 

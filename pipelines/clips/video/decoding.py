@@ -62,7 +62,7 @@ def decode(
     alpha: Alpha = "refuse",
     kept: range | None = None,
     fields: Fields | None = None,
-) -> Generator[np.ndarray, None, None]:
+) -> Generator[np.ndarray]:
     """Yield all frames of a video: (H, W, 3) RGB, or (H, W, 4) RGBA if `alpha` is "keep".
 
     Frames are uint8, or uint16 of full scale if the file has more than 8 bits. Each is yielded

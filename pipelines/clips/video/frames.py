@@ -138,7 +138,7 @@ def ppm_arguments(url: str, **options: object) -> list[str]:
 
 def read_ppm(
     arguments: Sequence[str], path: Path, expected: int, folder: Path | None = None
-) -> Generator[np.ndarray, None, None]:
+) -> Generator[np.ndarray]:
     """Run ffmpeg and yield the frames that it writes, (H, W, 3) uint8 RGB.
 
     Args:

@@ -150,7 +150,7 @@ def decode_picture(
         pixels = _read_pillow(data, name)
     if deep and pixels.dtype == np.uint8:
         pixels = pixels.astype(np.uint16) * 257
-    opaque = np.iinfo(pixels.dtype).max
+    opaque = np.iinfo(pixels.dtype.name).max
     if alpha == "keep":
         if pixels.shape[2] == 4:
             return pixels

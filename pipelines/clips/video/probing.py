@@ -23,7 +23,14 @@ from pipelines.clips.video import colour_tags
 from pipelines.clips.video.frames import rational
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.raw import Raw
-from pipelines.clips.video.reader import Extras, Sound, VideoReader, packet_times, side_data
+from pipelines.clips.video.reader import (
+    Extras,
+    Sound,
+    VideoReader,
+    fraction,
+    packet_times,
+    side_data,
+)
 from pipelines.support.errors import VSRError
 
 HD = 720
@@ -193,8 +200,8 @@ def probe(
         file.check()
         if first is None:
             raise damaged(path, "none of its frames can be decoded")
-        base = Fraction(file.stream.time_base or 1)
-        tagged_fps = Fraction(file.stream.guessed_rate or file.stream.average_rate or 0) or None
+        base = fraction(file.stream.time_base) or Fraction(1)
+        tagged_fps = fraction(file.stream.guessed_rate or file.stream.average_rate) or None
         ticks, repeats = _frame_times(file, stamps, durations, base, tagged_fps)
         fps, variable = frame_rate(ticks, base, tagged_fps)
         origin = Fraction(file.container.start_time or 0, av.time_base)

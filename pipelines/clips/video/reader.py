@@ -301,7 +301,7 @@ class VideoReader:
             self.stream.codec_context.sample_aspect_ratio,
         ):
             if ratio and ratio != 1 and ratio > 0:
-                return Fraction(ratio)
+                return fraction(ratio)
         return Fraction(1)
 
     def sound(self, origin: Fraction) -> tuple[Sound, ...]:
@@ -310,7 +310,7 @@ class VideoReader:
             start = (
                 Fraction(0)
                 if stream.start_time is None
-                else stream.start_time * Fraction(stream.time_base or 0) - origin
+                else stream.start_time * fraction(stream.time_base) - origin
             )
             tracks.append(Sound(codec_name(stream), start))
         return tuple(tracks)
@@ -374,7 +374,7 @@ def first_packet(path: Path, track: int) -> Fraction:
     with open_file(path) as file:
         stream = file.streams.audio[track]
         packet = next((packet for packet in file.demux(stream) if packet.size), None)
-        return Fraction((packet and packet.pts) or 0) * Fraction(stream.time_base or 0)
+        return Fraction((packet and packet.pts) or 0) * fraction(stream.time_base)
 
 
 def packet_sizes(path: Path, container: str) -> list[int]:
@@ -438,10 +438,13 @@ def _tags(of: av.container.Container | av.stream.Stream) -> dict[str, str]:
 
 def codec_name(stream: av.stream.Stream) -> str:
     """ffmpeg's name of a track's codec; "unknown" if it has no decoder."""
-    try:
-        return str(stream.codec_context.codec.canonical_name)
-    except (AttributeError, ValueError):  # without a decoder in ffmpeg, PyAV has no codec context
-        return "unknown"
+    context = stream.codec_context
+    return str(context.codec.canonical_name) if context else "unknown"
+
+
+def fraction(ratio: av.AVRational | None) -> Fraction:
+    """One of ffmpeg's ratios, such as a time base, as a fraction; 0 if it is not set."""
+    return Fraction(ratio.num, ratio.den) if ratio else Fraction(0)
 
 
 def _utc(written: str) -> str:
@@ -452,7 +455,7 @@ def _utc(written: str) -> str:
     try:
         time = datetime.fromisoformat(written.strip())
         time = (time if time.tzinfo else time.replace(tzinfo=UTC)).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return ""
     return time.strftime("%Y-%m-%dT%H:%M:%S.000000Z")
 

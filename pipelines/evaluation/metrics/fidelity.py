@@ -97,7 +97,7 @@ def _moments(restored: np.ndarray, truth: np.ndarray, sign: int) -> tuple[np.nda
     sparse = np.s_[::WINDOW, ::WINDOW]
     centre = float(restored[sparse].mean() + sign * truth[sparse].mean())
     centred = cv2.addWeighted(restored, 1, truth, sign, -centre, dtype=cv2.CV_32F)
-    mean = cv2.sepFilter2D(centred, -1, _KERNEL, _KERNEL)
+    mean: np.ndarray = cv2.sepFilter2D(centred, -1, _KERNEL, _KERNEL)
     variance = cv2.sepFilter2D(np.square(centred, out=centred), -1, _KERNEL, _KERNEL)
     variance -= np.square(mean, out=centred)
     mean += centre

@@ -51,7 +51,7 @@ def _installed() -> list[tuple[str, FT2Font]]:
         try:
             font = FT2Font(path)
             entry = font_manager.ttfFontProperty(font)  # refuses bitmaps, such as colour emoji
-        except (OSError, RuntimeError, ValueError):
+        except OSError, RuntimeError, ValueError:
             continue
         is_regular = entry.style == "normal" and entry.weight == _REGULAR
         found.append((not is_regular, path, font))

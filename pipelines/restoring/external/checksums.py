@@ -8,7 +8,6 @@ import re
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from pipelines.params import External, Params
 from pipelines.restoring.external import tool_files
@@ -19,8 +18,6 @@ from pipelines.support import layout
 from pipelines.support.disk import digests, ownership
 from pipelines.support.disk.atomic import atomic_folder
 from pipelines.support.errors import VSRError
-
-T = TypeVar("T")
 
 _DIGESTS = Path(".vsr/digests.json")
 
@@ -83,7 +80,7 @@ def _checksums_among(folder: Path, names: set[str]) -> set[str]:
     return {name for name in candidates if _CHECKSUM.fullmatch((folder / name).read_bytes())}
 
 
-def run_unedited(name: str, external: External, root: Path, run: Callable[[], T]) -> T:
+def run_unedited[T](name: str, external: External, root: Path, run: Callable[[], T]) -> T:
     """Call `run`, which runs a method's command once, and return its result.
 
     The files that the command writes in its own folder do not change the method's checksum.

@@ -11,7 +11,7 @@ import json
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from uuid import uuid4
 
 import filelock
@@ -20,8 +20,6 @@ from pipelines.restoring.external.tool_files import SCRIPTS, WEIGHTS
 from pipelines.support import checkout
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
-
-T = TypeVar("T")
 
 _EDITABLE = {*SCRIPTS, *WEIGHTS, ".yaml", ".yml", ".json", ".toml", ".ini", ".cfg"}
 """The suffixes of code, settings and weights, which a user may change while the tool runs."""
@@ -86,7 +84,7 @@ class Written:
                 hashes[f"{label} {digest}"] = digest  # files in two folders may share a label
         return dict(sorted(hashes.items()))
 
-    def observe(
+    def observe[T](
         self,
         tool: str,
         run: Callable[[], T],

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from typing import TypeVar
 
 import filelock
 
@@ -27,8 +26,6 @@ from pipelines.support import checkout
 from pipelines.support.disk import atomic, digests
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import snapshot, user_code
-
-T = TypeVar("T")
 
 FOLDER = run.CODE
 NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "parallax.json"
@@ -160,7 +157,7 @@ def _with_networks_reads(fingerprint: dict[str, str], path: Path, root: Path) ->
     return fingerprint | of_own_code.seen(path.as_posix(), (), root, fingerprint)
 
 
-def _entry(entries: Mapping[str, T], name: str) -> T:
+def _entry[T](entries: Mapping[str, T], name: str) -> T:
     if name not in entries:
         raise FileNotFoundError(f"the params have no {name}")
     return entries[name]

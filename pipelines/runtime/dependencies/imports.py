@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from pipelines.runtime.dependencies import syntax, wording
 from pipelines.runtime.dependencies.syntax import ALL, Syntax
@@ -29,8 +29,6 @@ _analysed: dict[str, Syntax] = {}
 _used: set[str] = set()
 _snapshot: ContextVar[dict[tuple[object, ...], Any] | None] = ContextVar("snapshot", default=None)
 
-T = TypeVar("T")
-
 
 @contextmanager
 def snapshot() -> Iterator[None]:
@@ -42,7 +40,7 @@ def snapshot() -> Iterator[None]:
         _snapshot.reset(token)
 
 
-def once(function: Callable[..., T], *arguments: object) -> T:
+def once[T](function: Callable[..., T], *arguments: object) -> T:
     """Call a function, or return its earlier result for these arguments within a `snapshot`."""
     results = _snapshot.get()
     if results is None:

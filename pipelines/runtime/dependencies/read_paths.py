@@ -36,7 +36,7 @@ def files_read_by(source: Path, root: Path, values: Collection[str]) -> set[Path
     """
     try:
         tree = ast.parse(source.read_bytes())
-    except (SyntaxError, ValueError):  # importing the file reports it
+    except SyntaxError, ValueError:  # importing the file reports it
         return set()
     paths = _Paths(tree, os.path.relpath(source, root))
     words = {*values, *paths.strings}

@@ -59,7 +59,7 @@ class Definitions:
         try:
             definition = self._resolver.resolve_one(stage)[stage]
             values = self._read_params(definition.get("params", []))
-        except (DvcException, KeyError, TypeError, FileNotFoundError):
+        except DvcException, KeyError, TypeError, FileNotFoundError:
             return None
         deps = [lockfile.item(path, "") for path in definition.get("deps", [])]
         outs = [lockfile.item(path, "") for path in _output_paths(definition)]

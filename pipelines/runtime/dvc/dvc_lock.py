@@ -103,7 +103,7 @@ def _holder(root: Path) -> psutil.Process | None:
         with (root / _LOCK).open("r+") as file:
             if not filelock.lock_descriptor(file.fileno(), blocking=False):
                 return psutil.Process(int(file.read()))
-    except (OSError, ValueError, psutil.Error):
+    except OSError, ValueError, psutil.Error:
         pass
     return None
 

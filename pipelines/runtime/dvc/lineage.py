@@ -179,7 +179,7 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
             name = str(dvc_stage.name)
             try:
                 keys.add(_identity(name, dvc_stage)[2])
-            except (FileNotFoundError, DvcException):
+            except FileNotFoundError, DvcException:
                 unknown.add(name)
     except DvcException as error:
         raise VSRError(

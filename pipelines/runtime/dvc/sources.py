@@ -181,5 +181,5 @@ def _outputs(folder: Path) -> Iterator[str]:
                 path = out if isinstance(out, str) else next(iter(out))
                 whole = os.path.normpath(folder / stage.get("wdir", "") / path)
                 yield f"{whole}/".partition("${")[0]
-    except (OSError, yaml.YAMLError, KeyError, TypeError, AttributeError):
+    except OSError, yaml.YAMLError, KeyError, TypeError, AttributeError:
         return  # there is no such file, or DVC will say what is wrong with it

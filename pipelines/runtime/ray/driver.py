@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 import psutil
 import ray
@@ -43,9 +43,6 @@ from pipelines.support.disk import atomic, checks, files
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import snapshot
 from pipelines.weights.files import VARIABLE, folders
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _MAX_CHUNKS = 3
 """The maximum number of chunks of a file in transit to a worker at a time."""
@@ -136,7 +133,7 @@ class Driver:
         """
         return self.call(integrity.repair, self.root, path, self.session)
 
-    def call(self, function: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
+    def call[**P, T](self, function: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
         """Call a function on the driver's node, directly if this is that node.
 
         Raises:
@@ -331,7 +328,7 @@ def _write_chunk(path: Path, start: int, chunk: bytes) -> None:
 class _Server:
     """Actor on the driver's node that runs functions for workers on other nodes."""
 
-    def call(
+    def call[T](
         self, function: Callable[..., T], args: tuple[object, ...], named: dict[str, object]
     ) -> T:
         return function(*args, **named)

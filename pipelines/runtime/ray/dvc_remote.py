@@ -77,7 +77,7 @@ def _sign(objects: Any, digest: str) -> str | None:
 
     try:
         return str(objects.fs.sign(objects.oid_to_path(digest), expiration=_SECONDS_VALID))
-    except (BotoCoreError, NotImplementedError):  # no credentials, or the remote is a folder
+    except BotoCoreError, NotImplementedError:  # no credentials, or the remote is a folder
         return None
 
 

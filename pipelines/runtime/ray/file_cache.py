@@ -11,15 +11,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import filelock
 
 from pipelines.support import settings
 from pipelines.support.disk import checks, shared_lock
 from pipelines.support.errors import VSRError
-
-T = TypeVar("T")
 
 VARIABLE = settings.NODE_CACHE.name
 
@@ -45,7 +42,7 @@ class DamagedCopy(VSRError):
     """A node's copy of a file lacks the digest that the driver has recorded."""
 
 
-def ahead(requests: Iterable[T], count: int) -> Iterator[T]:
+def ahead[T](requests: Iterable[T], count: int) -> Iterator[T]:
     """Yield the items of `requests` in order, each after up to `count` - 1 more have been taken.
 
     `requests` is meant to be a generator that starts a download or a call for each item. So up to

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
 from threading import Event
-from typing import IO, TypeVar
+from typing import IO
 
 from pipelines.restoring.runners import TooLarge
 from pipelines.runtime.ray.cluster import connect, gpu_share
@@ -34,8 +34,7 @@ from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)
 
-Result = TypeVar("Result")
-Task = Callable[[], Iterator[Result]]
+type Task[Result] = Callable[[], Iterator[Result]]
 
 _AHEAD = 3
 """The most tasks per worker that are begun and not yet handed to the caller."""
@@ -95,7 +94,7 @@ class Workers:
         """Where the workers run networks."""
         return "cuda" if self.gpus else "cpu"
 
-    def chain(self, tasks: Iterable[Task[Result]]) -> Generator[Result, None, None]:
+    def chain[Result](self, tasks: Iterable[Task[Result]]) -> Generator[Result]:
         """Run the `tasks` in parallel, and yield their results in order, like `itertools.chain`.
 
         A task is a picklable function that yields results, or a `SizedTask`. Another thread reads
@@ -121,7 +120,7 @@ class Workers:
             finally:
                 stop.set()
 
-    def _schedule(self, tasks: Iterator[Task[Result]], spool: _Spool, stop: Event) -> None:
+    def _schedule[Result](self, tasks: Iterator[Task[Result]], spool: _Spool, stop: Event) -> None:
         """Put the file of each task's results into `spool.finished`, in order, until `stop`."""
         jobs = spool.jobs
         pool: Pool[Task[bytes | _State], bytes | _State] = Pool(
@@ -194,7 +193,7 @@ class Workers:
         return True
 
 
-def _with_size(task: Task[Result]) -> SizedTask[Result]:
+def _with_size[Result](task: Task[Result]) -> SizedTask[Result]:
     return task if isinstance(task, SizedTask) else SizedTask(task)
 
 
@@ -205,7 +204,9 @@ class _State:
     pickled: bytes
 
 
-def _run_and_pickle(task: SizedTask[Result], state: _State | None) -> Iterator[bytes | _State]:
+def _run_and_pickle[Result](
+    task: SizedTask[Result], state: _State | None
+) -> Iterator[bytes | _State]:
     """Run a task; yield its pickled results in at least one chunk, then its state, if any."""
     results = task(pickle.loads(state.pickled)) if state and task.continues else task()
     chunk: list[bytes] = []

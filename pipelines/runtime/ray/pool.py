@@ -19,7 +19,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Generic, cast
+from typing import TYPE_CHECKING, ClassVar, cast
 
 import ray
 from ray import ObjectRef, ObjectRefGenerator
@@ -33,7 +33,7 @@ from pipelines.runtime.ray.priority import GpuPriority
 from pipelines.runtime.ray.sizing import cores_per_worker, pool_size
 from pipelines.runtime.ray.task_errors import cause_of, raised_by_worker, summarise, worker_message
 from pipelines.runtime.resources import parallel_stages
-from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed
+from pipelines.runtime.workers import ClipCount, Sink, Worker, failed
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
 
@@ -86,7 +86,7 @@ if TYPE_CHECKING:
 Idle = tuple["_Handle", bool]
 
 
-def run(
+def run[Job, Result](
     jobs: Mapping[str, Job],
     factory: Callable[[], Worker[Job, Result]],
     sink: Sink[Result],
@@ -158,7 +158,7 @@ class _Attempt:
     more: Sequence[str] = ()
 
 
-class Pool(Generic[Job, Result]):
+class Pool[Job, Result]:
     """Schedules the waiting clips on actors, and tracks the starting and running actors.
 
     The caller repeats `step` until no clip is waiting or running. A clip is assigned to an actor

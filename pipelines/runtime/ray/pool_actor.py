@@ -9,13 +9,12 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic
 
 import ray
 
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here
-from pipelines.runtime.workers import Job, Result, Worker
+from pipelines.runtime.workers import Worker
 from pipelines.support.console.progress import listening
 from pipelines.support.disk.atomic import write
 from pipelines.support.errors import VSRError
@@ -30,7 +29,7 @@ _CALL_SECONDS = 0.25
 
 
 @dataclass(frozen=True)
-class Direct(Generic[Job, Result]):
+class Direct[Job, Result]:
     """Lets workers with access to the driver's disk write clips there instead of streaming them.
 
     Such a worker returns one small result per clip.
@@ -74,7 +73,7 @@ class _Count:
             self._noted = time.monotonic()
 
 
-class Actor(Generic[Job, Result]):
+class Actor[Job, Result]:
     """A Ray actor that runs one worker.
 
     The worker is built with the first clip, so an error in building it is reported like any other.

@@ -7,16 +7,13 @@ import logging
 import pickle
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from pipelines.support.disk.atomic import file_name, write
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
-
-class SavedResults(Generic[T]):
+class SavedResults[T]:
     """Sink of a pool that saves one result per clip in the stage's work folder.
 
     Args:

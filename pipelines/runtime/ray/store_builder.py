@@ -14,13 +14,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Generic
 from uuid import uuid4
 
 from pipelines.clips.storage import writer as writing
 from pipelines.clips.storage.spans import Span
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
-from pipelines.runtime.workers import Job, Worker, run_here
+from pipelines.runtime.workers import Worker, run_here
 from pipelines.support.console import progress
 
 log = logging.getLogger(__name__)
@@ -37,7 +36,7 @@ _MANY_CLIPS = 5_000
 """Joining this many clips takes long enough to be announced."""
 
 
-def build(
+def build[Job](
     jobs: Mapping[str, Job],
     factory: Callable[[], Worker[Job, Part]],
     outputs: Mapping[str, Output],
@@ -204,7 +203,7 @@ class _Draft:
     frames: int
 
 
-class _Drafter(Generic[Job]):
+class _Drafter[Job]:
     """Runs a worker and writes its clips to a folder of its own in `drafts`."""
 
     def __init__(

@@ -7,7 +7,7 @@ import logging
 import sys
 from collections.abc import Callable
 from contextlib import redirect_stderr, redirect_stdout
-from typing import Any, TypeVar
+from typing import Any
 
 import ray
 from ray.exceptions import RayTaskError
@@ -19,12 +19,11 @@ from pipelines.support.console import logs
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 REMINDER_SECONDS = 60
 
 
-def call(function: Callable[[], T], reserve: bool) -> T:
+def call[T](function: Callable[[], T], reserve: bool) -> T:
     """Call a function on a node that runs networks, and return its result.
 
     That is a node with a GPU if networks run on GPUs, else one with cores. The function's output is
@@ -58,7 +57,7 @@ def call(function: Callable[[], T], reserve: bool) -> T:
     return result
 
 
-def wait_for(task: ray.ObjectRef[T], what: str) -> T:
+def wait_for[T](task: ray.ObjectRef[T], what: str) -> T:
     """Wait for a Ray task, and return its result or raise its error.
 
     Every minute, a line "waiting for <what>" is logged. `what` is a phrase such as "a free GPU".
@@ -72,7 +71,7 @@ def wait_for(task: ray.ObjectRef[T], what: str) -> T:
         raise error.cause from error
 
 
-def _call_and_listen(driver: Driver, function: Callable[[], T]) -> tuple[T, str, str]:
+def _call_and_listen[T](driver: Driver, function: Callable[[], T]) -> tuple[T, str, str]:
     driver.join()
     logs.configure()
     with redirect_stdout(io.StringIO()) as output, redirect_stderr(io.StringIO()) as messages:

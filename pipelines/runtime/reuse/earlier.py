@@ -14,7 +14,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from pipelines import params
 from pipelines.clips.storage.spans import Span
@@ -32,9 +31,6 @@ from pipelines.support.console import status
 from pipelines.training.saved_network import RECORD, WEIGHTS, Record
 
 log = logging.getLogger(__name__)
-
-Found = TypeVar("Found", tuple[Run], tuple[Run, list[str]], tuple[Run, list[str], list[str]])
-"""A finished run, followed by what it has in common with the running stage."""
 
 
 @dataclass(frozen=True)
@@ -203,8 +199,12 @@ def _open(stage: Stage, pull: bool = False) -> tuple[FinishedWork, Key]:
     return work, work.keys.of(Run(stage.command, stage.params, stage.hashes, outs))
 
 
-def _usable(work: FinishedWork, found: Iterable[Found]) -> Iterable[Found]:
+def _usable[Found: (tuple[Run], tuple[Run, list[str]], tuple[Run, list[str], list[str]])](
+    work: FinishedWork, found: Iterable[Found]
+) -> Iterable[Found]:
     """Return the `found` runs if the stage may reuse them, else nothing.
+
+    Each item is a finished run, followed by what it has in common with the running stage.
 
     A trial reuses nothing, because it times the work. Nor does a forced stage, which also
     supersedes the `found` runs.

@@ -18,7 +18,7 @@ from pipelines.runtime import experiments, placement
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.runtime.reuse import clip_sources, held_out
-from pipelines.runtime.workers import Job, Result, Sink, Worker, run_here
+from pipelines.runtime.workers import Sink, Worker, run_here
 from pipelines.support import layout, settings
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
@@ -103,7 +103,7 @@ def _identify(root: Path, corpus: params.Footage, clips: Sequence[SourceClip]) -
     return identities
 
 
-def _run(
+def _run[Job, Result](
     jobs: Mapping[str, Job],
     factory: Callable[[], Worker[Job, Result]],
     sink: Sink[Result],

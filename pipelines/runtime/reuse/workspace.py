@@ -208,7 +208,7 @@ class Workspace:
     def _fingerprint(self, path: str) -> bytes:
         try:
             return fingerprints.content(Path(path), self._root)
-        except (FileNotFoundError, VSRError):  # the stage says what is wrong
+        except FileNotFoundError, VSRError:  # the stage says what is wrong
             return f'{{"the code of {Path(path).stem}": "missing or invalid"}}'.encode()
 
     def _must_choose(self, corpus: str) -> bool:

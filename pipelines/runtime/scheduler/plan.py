@@ -95,7 +95,7 @@ class Times:
 def _numbers(path: Path) -> dict[str, float]:
     try:
         return {str(stage): float(value) for stage, value in json.loads(path.read_text()).items()}
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         return {}
 
 

@@ -42,7 +42,7 @@ def request_process(arguments: list[str]) -> socket.socket | None:
         )
         server.sendall(request[socket.send_fds(server, [request], [0, 1, 2]) :])
         server.shutdown(socket.SHUT_WR)
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return None
     return server
 

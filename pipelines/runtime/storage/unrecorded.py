@@ -171,7 +171,7 @@ def _ended(root: Path, stage: str | None = None) -> Iterator[tuple[Path, _Receip
 def _read_receipt(work: Path) -> _Receipt | None:
     try:
         return _Receipt(**json.loads((work / _RECEIPT).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
 
 

@@ -218,7 +218,7 @@ def _recorded_outputs(file: Path) -> _Outputs:
     try:
         entry = yaml.load(file.read_bytes(), yaml.CSafeLoader)
         return frozenset((out["path"], out.get("md5")) for out in entry["outs"])
-    except (yaml.YAMLError, TypeError, KeyError):
+    except yaml.YAMLError, TypeError, KeyError:
         return frozenset()
 
 

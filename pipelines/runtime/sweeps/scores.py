@@ -76,7 +76,7 @@ def _read(repo: Repo) -> dict[str, float | None]:
             continue
         try:
             record = json.loads(repo.dvcfs.read_bytes(f"/{_NETWORKS}/{name.key}/model.json"))
-        except (DvcException, OSError, ValueError):  # it was not pulled; DVC then shows a dash
+        except DvcException, OSError, ValueError:  # it was not pulled; DVC then shows a dash
             continue
         if any(dependency.status() for dependency in stage.params):
             scores[name.key] = None

@@ -92,7 +92,9 @@ def _upgrade(path: Path) -> None:
             )
         _copy(path, former)
         _copy(upgraded, path)
-    log.info(f"{path} is upgraded to MLflow {mlflow.__version__}; {former.name} is the former file.")
+    log.info(
+        f"{path} is upgraded to MLflow {mlflow.__version__}; {former.name} is the former file."
+    )
 
 
 def _copy(source: Path, target: Path) -> None:

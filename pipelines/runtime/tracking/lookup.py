@@ -1,12 +1,10 @@
 """Looks up runs and models that a user may have deleted, and lists more than one page."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-def if_exists(get: Callable[[str], T], name: str) -> T | None:
+def if_exists[T](get: Callable[[str], T], name: str) -> T | None:
     """Look something up by a method of the client, such as `get_run`; None if the store lacks it."""
     from mlflow.exceptions import MlflowException
 
@@ -18,7 +16,7 @@ def if_exists(get: Callable[[str], T], name: str) -> T | None:
         return None
 
 
-def all_pages(search: Callable[..., list[T]], *arguments: Any, **options: Any) -> list[T]:
+def all_pages[T](search: Callable[..., list[T]], *arguments: Any, **options: Any) -> list[T]:
     """All results of a search of the client, such as `search_experiments`, which returns only 1,000."""
     found: list[T] = []
     token = None

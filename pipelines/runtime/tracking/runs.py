@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Concatenate, Literal, ParamSpec
+from typing import TYPE_CHECKING, Concatenate, Literal
 
 import numpy as np
 from PIL import Image
@@ -44,8 +44,6 @@ log = logging.getLogger(__name__)
 RUN_KEY = "vsr.run_key"
 Status = Literal["FINISHED", "FAILED", "KILLED"]
 
-
-_Arguments = ParamSpec("_Arguments")
 
 _MODEL_TAGS = "vsr.model."
 """The prefix of the tags that say which model a run has logged."""
@@ -91,9 +89,9 @@ class _Definition:
         return run_id, not matches
 
 
-def surviving_deletion(
-    method: Callable[Concatenate[Run, _Arguments], None],
-) -> Callable[Concatenate[Run, _Arguments], None]:
+def surviving_deletion[**Arguments](
+    method: Callable[Concatenate[Run, Arguments], None],
+) -> Callable[Concatenate[Run, Arguments], None]:
     """Decorate a function that logs to a `Run`, so that it copes with a deleted run.
 
     If the call fails because someone has deleted the run, it is repeated in a new run. A handle
@@ -101,7 +99,7 @@ def surviving_deletion(
     """
 
     @wraps(method)
-    def attempt(run: Run, /, *arguments: _Arguments.args, **options: _Arguments.kwargs) -> None:
+    def attempt(run: Run, /, *arguments: Arguments.args, **options: Arguments.kwargs) -> None:
         try:
             method(run, *arguments, **options)
         except VSRError as error:

@@ -103,5 +103,5 @@ def _answers(port: int) -> bool:
         with closing(HTTPConnection(_HOST, port, timeout=5)) as connection:
             connection.request("GET", "/health")
             return connection.getresponse().status == 200
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from threading import Event, Thread
 from types import TracebackType
-from typing import TypeVar
 
 from humanize import naturalsize
 from rich.console import Console
@@ -17,8 +16,6 @@ from rich.progress import Progress as Bar
 
 from pipelines.support import settings
 from pipelines.support.console import status
-
-Item = TypeVar("Item")
 
 _INTERVAL = 5.0
 """Minimum seconds between lines. Long runs wait a twentieth of the elapsed time, for short logs."""
@@ -93,7 +90,7 @@ class Progress:
         self._earlier += count
         self.frames(count)
 
-    def counted(self, items: Iterable[Item]) -> Iterator[Item]:
+    def counted[Item](self, items: Iterable[Item]) -> Iterator[Item]:
         """Pass the items through, counting each as one finished frame."""
         for item in items:
             yield item

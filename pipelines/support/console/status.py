@@ -83,7 +83,7 @@ def detach(line: str) -> tuple[str, Status | None]:
     text, _, data = line.partition(_MARK)
     try:
         return text, Status(**json.loads(data))
-    except (ValueError, TypeError):  # it has none, or another thread printed into it
+    except ValueError, TypeError:  # it has none, or another thread printed into it
         return strip(line), None
 
 

@@ -46,7 +46,7 @@ def written(root: Path, path: Path) -> set[str]:
     """What was last recorded for a path of the workspace `root`; empty if nothing was."""
     try:
         return set(json.loads(_record_of(root, path).read_bytes()))
-    except (FileNotFoundError, ValueError):  # a power cut can leave an empty file
+    except FileNotFoundError, ValueError:  # a power cut can leave an empty file
         return set()
 
 

@@ -138,7 +138,7 @@ class _Package:
 def _statements(file: Path) -> list[ast.stmt]:
     try:
         return ast.parse(snapshot.read(file)).body
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []  # importing the file reports it
 
 

@@ -298,7 +298,7 @@ def imports_of(file: Path) -> Iterator[tuple[int, str]]:
     """Yield the number of leading dots and the dotted name of all that a file imports."""
     try:
         tree = ast.parse(snapshot.read(file))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return  # importing the file reports it
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):

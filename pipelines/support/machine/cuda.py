@@ -102,7 +102,7 @@ def driver_version() -> str | None:
         output = subprocess.run(
             command, capture_output=True, text=True, timeout=60, check=True
         ).stdout
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None
     version = re.match(r"\d+\.[\d.]+", output)
     return version[0] if version else None

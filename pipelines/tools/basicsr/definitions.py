@@ -126,7 +126,7 @@ def imported_names(file: Path) -> set[str]:
 def _statements(file: Path) -> list[ast.stmt]:
     try:
         return _parse(file.read_bytes()).body
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return []
 
 

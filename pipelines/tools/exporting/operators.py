@@ -220,7 +220,8 @@ TABLE: dict[Callable[..., object], Callable[..., object]] = {
 }
 """The `custom_translation_table` for torch's exporter."""
 
-FREE_TABLE = TABLE | {
+FREE_TABLE: dict[Callable[..., object], Callable[..., object]] = {
+    **TABLE,
     torch.ops.vsr.imresize.default: free_imresize,
     torch.ops.vsr.adaptive_max_pool.default: free_adaptive_max_pool,
     torch.ops.aten.upsample_nearest2d.vec: free_nearest,

@@ -52,7 +52,7 @@ def forecast(restorer: Restorer, clips: Sequence[tuple[Footage, Sizes]]) -> floa
     try:
         pieces = next(restorer.divider.attempts(model.network, clip, sizes, log.info))
         pace = _trial(model, clip, sizes, pieces, pixels * TRIAL_SHARE)
-    except (VSRError, MemoryError):
+    except VSRError, MemoryError:
         log.info(f"The time cannot be forecast, because a trial on {clip.name} failed.")
         return None  # restoring recovers from the fault, or reports it with its clip
     if pace * pixels > LONG_SECONDS:

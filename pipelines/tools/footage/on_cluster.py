@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 from itertools import count, islice
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import numpy as np
 
@@ -45,7 +45,6 @@ from pipelines.tools.footage.restorer import Restorer
 
 log = logging.getLogger(__name__)
 
-Result = TypeVar("Result")
 
 _MAX_PART_BYTES = 2**30
 """The most bytes of restored frames in a part that may be split. It bounds the LR frames too."""
@@ -63,9 +62,9 @@ class Workers(Protocol):
     @property
     def device(self) -> str: ...
 
-    def chain(
+    def chain[Result](
         self, tasks: Iterable[Callable[[], Iterator[Result]]]
-    ) -> Generator[Result, None, None]: ...
+    ) -> Generator[Result]: ...
 
 
 def with_speed(
@@ -233,13 +232,13 @@ class _WorkerMemory(Memory):
         return self._share * self._pixels[key]
 
 
-def _ask(workers: Workers, question: Callable[[], Result]) -> Result:
+def _ask[Result](workers: Workers, question: Callable[[], Result]) -> Result:
     """Call a picklable function on a worker."""
     (answer,) = workers.chain([partial(_answer, question)])
     return answer
 
 
-def _answer(question: Callable[[], Result]) -> Iterator[Result]:
+def _answer[Result](question: Callable[[], Result]) -> Iterator[Result]:
     yield question()
 
 

@@ -186,7 +186,7 @@ def parse_fps(text: str | None) -> Fraction | None:
         return None
     try:
         rate = Fraction(text)
-    except (ValueError, ZeroDivisionError):
+    except ValueError, ZeroDivisionError:
         rate = Fraction(0)
     if rate <= 0:
         raise VSRError(f"--fps is {text}: give frames per second, e.g. 24 or 30000/1001.")

@@ -186,7 +186,9 @@ def _excerpt(clip: Footage) -> InMemory:
     """Crop the first `FRAMES` frames to `REGION`, around the most detailed place in them."""
     richest = max(islice(clip.frames(), FRAMES), key=_texture)
     left, top, width, height = detail_region(to_uint8(richest))
-    rows, columns = map(_around, (top + height // 2, left + width // 2), REGION, clip.size)
+    rows, columns = map(
+        _around, (top + height // 2, left + width // 2), REGION, clip.size, strict=False
+    )
     return InMemory([frame[rows, columns].copy() for frame in islice(clip.frames(), FRAMES)])
 
 

@@ -8,16 +8,13 @@ import sys
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from pipelines.support.console import logs
 from pipelines.support.console.exits import translate_errors
 from pipelines.support.errors import VSRError
 
-Result = TypeVar("Result")
 
-
-def call(function: Callable[[], Result]) -> Result:
+def call[Result](function: Callable[[], Result]) -> Result:
     """Return the result of a function. Both must be picklable.
 
     Raises:

@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, pairwise
-from typing import TypeVar
 
 from pipelines.clips import fit
 from pipelines.clips.repeats import repeats
 from pipelines.clips.store import Clip, Store
 from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
-
-T = TypeVar("T")
 
 Cuts = Mapping[str, Sequence[int]]
 """The first HR frame after each scene cut, by the names of the clips that have cuts."""
@@ -99,7 +96,7 @@ def clip_set(
     return ClipSet(clips, list(held_out.values()), notes, _shots_of(clips, shots))
 
 
-def _shots_of(clips: list[Clip], shots: Mapping[str, list[T]]) -> list[T]:
+def _shots_of[T](clips: list[Clip], shots: Mapping[str, list[T]]) -> list[T]:
     return list(chain.from_iterable(shots[clip.name] for clip in clips))
 
 
@@ -114,7 +111,7 @@ def _shots(clip: Clip, cuts: Sequence[int], frames: int) -> list[tuple[Clip, ran
     return [(clip, range(start, stop)) for start, stop in bounds if stop - start >= frames]
 
 
-def evenly_spaced(items: Sequence[T], count: int) -> list[T]:
+def evenly_spaced[T](items: Sequence[T], count: int) -> list[T]:
     """Pick `count` evenly spaced items: the middle one of each of `count` equal parts."""
     return [items[(2 * index + 1) * len(items) // (2 * count)] for index in range(count)]
 

@@ -88,7 +88,7 @@ class Term:
             fits = output.shape == target.shape
             remedy = "return frames of that shape"
         else:
-            is_no_larger = all(map(operator.le, output.shape[-2:], target.shape[-2:]))
+            is_no_larger = all(map(operator.le, output.shape[-2:], target.shape[-2:], strict=False))
             fits = output.shape[:-2] == target.shape[:-2] and is_no_larger
             remedy = (
                 "return as many frames and channels, at most as large, or compute this loss in "

@@ -159,6 +159,6 @@ def _open_parameters(call: Callable[..., object]) -> dict[str, Parameter]:
         call = call.func
     try:
         signature = inspect.signature(call.forward if isinstance(call, nn.Module) else call)
-    except (TypeError, ValueError):  # compiled code has no signature, and so asks for nothing
+    except TypeError, ValueError:  # compiled code has no signature, and so asks for nothing
         return {}
     return {name: each for name, each in signature.parameters.items() if name not in options}

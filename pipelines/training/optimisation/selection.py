@@ -6,7 +6,7 @@ Source of the blends: Wortsman et al., "Robust Fine-Tuning of Zero-Shot Models",
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, NotRequired, TypedDict, TypeVar
+from typing import Any, NotRequired, TypedDict
 
 import torch
 from torch import Tensor, nn
@@ -17,7 +17,6 @@ BLENDS = (0.75, 0.5, 0.25)
 """The blends to try, each as the share of the best trained weights; the rest is initial weights."""
 
 Weights = dict[str, Tensor]
-Candidate = TypeVar("Candidate")
 
 
 class MetricOutcome(TypedDict):
@@ -155,7 +154,7 @@ class Selection:
         metrics = validation if isinstance(validation, dict) else {"psnr": validation}
         return metrics["psnr"], metrics[self._metric]
 
-    def _best_of(self, values: Mapping[Candidate, float]) -> Candidate:
+    def _best_of[Candidate](self, values: Mapping[Candidate, float]) -> Candidate:
         """Return the first candidate with the best value."""
         return (max if self._higher_is_better else min)(values, key=values.__getitem__)
 

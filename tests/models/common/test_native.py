@@ -397,7 +397,9 @@ def test_the_gradients_of_the_spatial_filter(channels):
 def test_selected_rows_have_the_gradients_of_an_embedding(channels):
     matrix, index = torch.randn(channels, 9).T, torch.randint(8, (6, 5)).T
     ours, theirs = partial(rows.select_rows, index=index), partial(nn.functional.embedding, index)
-    assert all(map(torch.equal, with_gradients(ours, matrix), with_gradients(theirs, matrix)))
+    assert all(
+        map(torch.equal, with_gradients(ours, matrix), with_gradients(theirs, matrix), strict=True)
+    )
 
     def slope(select, x):
         return torch.autograd.grad(select(x).sin().sum(), x, create_graph=True)[0]

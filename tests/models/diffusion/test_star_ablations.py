@@ -39,7 +39,7 @@ def test_one_kind_of_gate_is_both_with_the_other_kind_open(local, kept, dropped)
         optimiser.zero_grad()
         one.learn(inputs[0], truth=truth)["residual"].backward()
         optimiser.step()
-    assert gates and not any(map(torch.equal, gates, before))
+    assert gates and not any(map(torch.equal, gates, before, strict=True))
 
 
 @pytest.mark.parametrize("options", [{"local": "spatial"}, {"local": "temporal"}, {"liem": "none"}])

@@ -91,7 +91,7 @@ def test_recomputing_the_filter_of_large_frames_changes_no_gradient(monkeypatch)
 
     kept = gradients()
     monkeypatch.setattr(dcgu, "SMALL_FRAME", 0)
-    assert all(map(torch.equal, kept, gradients()))
+    assert all(map(torch.equal, kept, gradients(), strict=True))
 
 
 def test_the_cosine_search_is_trained_on_more_than_one_chunk():

@@ -19,7 +19,7 @@ from pipelines.support.errors import VSRError
 def test_frames_are_read_while_the_first_is_worked_on(size: int, ahead: int) -> None:
     threads, full, closed = [], threading.Event(), threading.Event()
 
-    def frames() -> Generator[np.ndarray, None, None]:
+    def frames() -> Generator[np.ndarray]:
         try:
             for index in count():
                 threads.append(threading.get_ident())
@@ -39,7 +39,7 @@ def test_an_interruption_while_the_thread_starts_stays_one(monkeypatch: pytest.M
     is_reading, may_end = threading.Event(), threading.Event()
     start = threading.Thread.start
 
-    def frames() -> Generator[np.ndarray, None, None]:
+    def frames() -> Generator[np.ndarray]:
         is_reading.set()
         may_end.wait(60)
         yield np.zeros(1)
@@ -58,7 +58,7 @@ def test_an_interruption_while_the_thread_starts_stays_one(monkeypatch: pytest.M
 
 
 def test_an_error_follows_the_frames_before_it() -> None:
-    def frames() -> Generator[np.ndarray, None, None]:
+    def frames() -> Generator[np.ndarray]:
         yield from np.arange(50)[:, None]
         raise VSRError("frame 50 is damaged.")
 

@@ -184,7 +184,9 @@ def test_networks_find_the_motion_of_each_clip_on_any_number_of_threads() -> Non
     for error in (to_next - exact, to_previous + exact):
         assert error[..., 8:-8, 8:-8].abs().mean() < 0.05
     with limit_threads(3):
-        assert all(map(torch.equal, DenseInverseSearch()(clips), (to_next, to_previous)))
+        assert all(
+            map(torch.equal, DenseInverseSearch()(clips), (to_next, to_previous), strict=True)
+        )
 
 
 @pytest.mark.parametrize("size", [(1, 1), (3, 200), (200, 3), (9, 11), (17, 400)])

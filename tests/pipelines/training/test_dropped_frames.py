@@ -82,7 +82,7 @@ def test_it_trains_and_validates(hr: Store, lr: Store, meta: object) -> None:
     task = restoration_task("ada_vsr", TINY["ada_vsr"], recipe(meta=meta), hr.path, lr.path)
     before = [weight.clone() for weight in task.network.parameters()]
     loop.fit(task, task.training)
-    assert not all(map(torch.equal, before, task.network.parameters()))
+    assert not all(map(torch.equal, before, task.network.parameters(), strict=True))
     _, compared = task.validate(task.network.eval(), task.views[0], CPU)
     assert compared.restored > 10
 

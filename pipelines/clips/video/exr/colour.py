@@ -85,7 +85,7 @@ def to_rec709(
     try:
         with np.errstate(all="raise"):
             matrix = np.linalg.solve(_to_cones(_PRIMARIES["rec709"]), _to_cones(primaries))
-    except (np.linalg.LinAlgError, FloatingPointError):
+    except np.linalg.LinAlgError, FloatingPointError:
         matrix = np.array(np.nan)
     if not np.isfinite(matrix).all():
         raise VSRError(

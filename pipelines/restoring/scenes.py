@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from models import Network
-from pipelines.restoring.restore import Item, restore
+from pipelines.restoring.restore import restore
 
 
 def restore_scenes(
@@ -99,7 +99,7 @@ def _hold_last(frames: Iterable[np.ndarray], times: int, clip: _Scenes) -> Itera
         yield from repeat(last, times)
 
 
-def extend(frames: list[Item], length: int) -> list[Item]:
+def extend[Item](frames: list[Item], length: int) -> list[Item]:
     """Extend a scene to `length` frames by playing it forwards and backwards.
 
     An empty scene stays empty.

@@ -124,8 +124,9 @@ def fit(
         variables.restore(resume.get("variables"))
     validation_group = None
     if world > 1:
-        validation_group = distributed.new_group(backend="gloo", timeout=_VALIDATION_TIMEOUT)
-        assert isinstance(validation_group, distributed.ProcessGroup)  # all ranks are members
+        all_ranks = distributed.new_group(backend="gloo", timeout=_VALIDATION_TIMEOUT)
+        assert isinstance(all_ranks, distributed.ProcessGroup)  # only a non-member gets none
+        validation_group = all_ranks
 
     validates = on_validate is not None or recipe is not None
 

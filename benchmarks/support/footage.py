@@ -59,7 +59,7 @@ def write_pan(path: Path, frames: int, size: tuple[int, int], seed: int) -> None
     scene = texture.clip(30, 240).astype(np.uint8)
     with av.open(path, "w") as file:
         stream = file.add_stream("libx264", 25, options={"crf": "14", "preset": "ultrafast"})
-        stream.height, stream.width = size
+        stream.codec_context.height, stream.codec_context.width = size
         for left in range(0, 2 * frames, 2):
             view = scene[:, left : left + size[1]].copy()
             file.mux(stream.encode(av.VideoFrame.from_ndarray(view, format="rgb24")))

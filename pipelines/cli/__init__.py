@@ -86,7 +86,7 @@ def application() -> typer.Typer:
 
     app = typer.Typer(
         cls=Group,
-        help="Video super-resolution: degrade, restore and score footage, and reproduce the "
+        description="Video super-resolution: degrade, restore and score footage, and reproduce the "
         "comparison defined in params.yaml.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
@@ -113,7 +113,6 @@ def application() -> typer.Typer:
         for command in commands:
             layout = command_class(PANELS if command is restore else {})
             name = "import" if command is import_options else None  # a keyword of Python
-            app.command(name, cls=layout, help=description(command), rich_help_panel=heading)(
-                command
-            )
+            text = description(command)
+            app.command(name, cls=layout, description=text, rich_help_panel=heading)(command)
     return app

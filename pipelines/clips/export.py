@@ -16,7 +16,7 @@ from pipelines.clips import video
 from pipelines.clips.side.formats import FLO_TAG
 from pipelines.clips.store import Store
 from pipelines.clips.video.images import write_png
-from pipelines.support.disk.atomic import atomic_folder, shorten
+from pipelines.support.disk.atomic import atomic_folder, exists, shorten
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.excerpt_names import video_and_frame
 
@@ -73,7 +73,7 @@ def export(
             f"{store.path} holds {', '.join(store.columns(clips[0]))}, and no frames for a video: "
             "leave out --video and --lossless."
         )
-    if out.exists():
+    if exists(out):
         raise VSRError(f"{out} already exists: choose another name.")
     try:
         with atomic_folder(out, is_new=True) as folder:

@@ -6,6 +6,7 @@ Source: Teed and Deng, "RAFT: Recurrent All-Pairs Field Transforms for Optical F
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import torch
 import torch.nn.functional as F
@@ -13,6 +14,7 @@ from torch import Tensor, nn
 from torchvision.models import optical_flow
 from torchvision.models.optical_flow.raft import make_coords_grid, upsample_flow
 
+from models.common import formats
 from models.native.convolution import use_native
 from pipelines import params, weights
 from pipelines.priors.raft_layers import Correlation, Mixing, SplitGRU
@@ -23,7 +25,8 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     """Load RAFT and return a function that estimates flow; see `flows.Estimator`."""
     path = weights.resolve(model.weights)
     network = getattr(optical_flow, model.weights)(weights=None)
-    network.load_state_dict(torch.load(path, map_location="cpu", weights_only=True))
+    state: Any = formats.read(path)[0]
+    network.load_state_dict(state)
     cells = network.update_block.recurrent_block.children()
     motion = network.update_block.motion_encoder.out_channels
     network.update_block.recurrent_block = nn.ModuleList(SplitGRU(cell, motion) for cell in cells)

@@ -237,6 +237,7 @@ def test_mlflow_keeps_its_former_file(release: str, revision: str | None, worksp
     else:
         tracking.preflight()
         (former,) = workspace.glob("mlflow.db.*-*")
+        tracking.preflight()  # finds the tables current
         assert content(former) == before != content(file)
 
 

@@ -16,7 +16,7 @@ from pipelines.clips.media.source import Footage
 from pipelines.clips.video import image_metadata
 from pipelines.clips.video.frames import subsampling
 from pipelines.clips.video.images import PICTURES, check_writable, write_image, write_png
-from pipelines.support.disk.atomic import atomic_folder
+from pipelines.support.disk.atomic import atomic_folder, exists
 from pipelines.support.errors import VSRError
 
 
@@ -53,9 +53,9 @@ class Target:
     @property
     def exists(self) -> bool:
         """Whether the path is taken. A folder that is empty or holds only `.partial` is not."""
-        return self.path.is_file() or (
-            self.path.is_dir() and any(entry.name != ".partial" for entry in self.path.iterdir())
-        )
+        if self.path.is_dir():
+            return any(entry.name != ".partial" for entry in self.path.iterdir())
+        return exists(self.path) and self.path.is_file()
 
 
 def check_destination(

@@ -22,6 +22,7 @@ from pipelines.clips.read_ahead import read_ahead
 from pipelines.clips.video.fields import Fields
 from pipelines.clips.video.images import PICTURES, decode_picture
 from pipelines.clips.video.transparency import Alpha, grey_alpha, visible_colours
+from pipelines.support.disk.atomic import exists
 from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)
@@ -164,8 +165,9 @@ def check_exists(path: Path) -> None:
 
     Raises:
         VSRError: it does not.
+        OSError: the system cannot tell, as under a folder without permissions.
     """
-    if not path.exists():
+    if not exists(path):
         raise VSRError(
             f"{path} does not exist: give a video, a folder of frames, or a folder of either."
         )

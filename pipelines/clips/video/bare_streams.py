@@ -37,7 +37,7 @@ def wrap(stream: Path, encoder: Encoder, target: Path, fps: Fraction | float) ->
             packet.stream, packet.time_base = track, frame_time
             packet.pts, packet.dts, packet.duration = positions[index], index - delay, 1
             output.mux(packet)
-        return track.height, track.width
+        return track.codec_context.height, track.codec_context.width
 
 
 def _display_positions(stream: Path, encoder: Encoder) -> list[int]:

@@ -74,9 +74,7 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
 
     layers = _backbone(BACKBONES[net], backbone, device)
     taps = TAPS[BACKBONES[net]]
-    calibration = torch.load(
-        _torchmetrics_file("lpips_models", f"{net}.pth"), map_location=device, weights_only=True
-    )
+    calibration = _tensors(_torchmetrics_file("lpips_models", f"{net}.pth"), device)
     channel_weights = [calibration[f"lin{index}.model.1.weight"] for index in range(len(taps))]
     # Mean and standard deviation of ImageNet for values in [-1, 1], rounded as in the authors'
     # code.
@@ -121,9 +119,7 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
 
     network = _backbone("vgg16", backbone, device)
     layers = [_l2_pool if index in POOLS else layer for index, layer in enumerate(network)]
-    calibration = torch.load(
-        _torchmetrics_file("dists_models", "weights.pt"), map_location=device, weights_only=True
-    )
+    calibration = _tensors(_torchmetrics_file("dists_models", "weights.pt"), device)
     total = calibration["alpha"].sum() + calibration["beta"].sum()
     sizes = [3, 64, 128, 256, 512, 512]
     alphas, betas = (
@@ -171,7 +167,7 @@ def inception(path: Path, device: str = "cpu") -> Callable[[np.ndarray], np.ndar
     # torch-fidelity unpickles any object, so it gets a copy that holds only tensors. Its random
     # initialisation must not advance the global random generator.
     safe = io.BytesIO()
-    torch.save(torch.load(path, map_location="cpu", weights_only=True), safe)
+    torch.save(_tensors(path, "cpu"), safe)
     safe.seek(0)
     with torch.random.fork_rng(devices=[]):
         features = [str(INCEPTION_FEATURES)]
@@ -344,17 +340,22 @@ def _backbone(name: str, path: Path, device: str) -> Any:
     return layers.requires_grad_(False).eval().to(device)
 
 
+def _tensors(path: Path, device: str) -> dict[str, Tensor]:
+    """Read a file of weights. Several predate PyTorch 1.6, and `torch.load` refuses those."""
+    from models.common import formats
+
+    state: Any = formats.read(path)[0]
+    return {name: tensor.to(device) for name, tensor in state.items()}
+
+
 def _load_weights(path: Path) -> dict[str, Tensor]:
     """Load a backbone's convolution weights, keyed by torchvision's names without `features.`."""
     import torch
 
     if path.suffix != ".onnx":
-        from models.common import formats
-
-        state: Any = formats.read(path)[0]
         return {
             name.removeprefix("features."): value
-            for name, value in state.items()
+            for name, value in _tensors(path, "cpu").items()
             if name.startswith("features.")
         }
     import onnx

@@ -23,7 +23,10 @@ if TYPE_CHECKING:  # importing mlflow takes seconds
 log = logging.getLogger(__name__)
 
 KNOWN_SCHEMA = "3.19.0"
-"""The version of MLflow whose tables `relocate_artifacts` was tested with."""
+"""The version of MLflow whose tables this module was tested with."""
+
+_REVISION = "a8f7c2d654e9"
+"""What the table `alembic_version` of that version holds."""
 
 
 def create(path: Path) -> None:
@@ -44,12 +47,10 @@ def open_upgraded(path: Path) -> MlflowClient:
     Raises:
         VSRError: the upgrade fails, in which case the file is unchanged.
     """
-    if client := _open_if_current(path):
-        return client
-    with filelock.FileLock(f"{path}.upgrade.lock"):
-        if client := _open_if_current(path):  # another process has upgraded it meanwhile
-            return client
-        _upgrade(path)
+    if _is_of_another_version(path):
+        with filelock.FileLock(f"{path}.upgrade.lock"):
+            if _is_of_another_version(path):  # or another process has upgraded it meanwhile
+                _upgrade(path)
     return _open(path)
 
 
@@ -59,22 +60,22 @@ def _open(path: Path) -> MlflowClient:
     return MlflowClient(f"sqlite:///{path}", f"sqlite:///{path}")
 
 
-def _open_if_current(path: Path) -> MlflowClient | None:
-    """A client for the file, or None if its tables are those of another version of MLflow."""
-    from mlflow.exceptions import MlflowException
+def _is_of_another_version(path: Path) -> bool:
+    """Whether the file has MLflow's tables, but not those of `KNOWN_SCHEMA`, which is installed."""
+    import mlflow
 
-    try:
-        return _open(path)
-    except MlflowException as error:
-        if "out-of-date database schema" in str(error):
-            return None
-        raise
+    with closing(sqlite3.connect(path, timeout=20)) as database:
+        if not database.execute("PRAGMA table_info(alembic_version)").fetchall():
+            return False
+        revisions = database.execute("SELECT version_num FROM alembic_version").fetchall()
+    return mlflow.__version__ == KNOWN_SCHEMA and revisions != [(_REVISION,)]
 
 
 def _upgrade(path: Path) -> None:
     """Upgrade the tables, and keep the former file, which an earlier MLflow can still open.
 
-    MLflow's upgrade is no transaction, so it runs on a copy.
+    MLflow would upgrade the file in place, and an interruption would damage it. So this works on
+    a copy.
     """
     import mlflow
 

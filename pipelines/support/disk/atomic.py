@@ -66,6 +66,19 @@ def _sync(path: Path) -> None:
             os.close(descriptor)
 
 
+def exists(path: Path) -> bool:
+    """Like `Path.exists`, which takes every error for a no.
+
+    Raises:
+        OSError: the name is too long, or a folder above it may not be read.
+    """
+    try:
+        path.stat()
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    return True
+
+
 _RECORD = ".made_from"
 
 

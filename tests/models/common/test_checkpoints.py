@@ -303,8 +303,10 @@ def test_neither_a_part_nor_one_of_two_networks_is_taken_for_the_whole(tmp_path:
 @pytest.mark.filterwarnings("ignore")
 def test_sound_files_of_other_kinds_are_named(tmp_path: Path) -> None:
     layer = torch.nn.Conv2d(3, 3, 1)
-    torch.jit.script(layer).save(tmp_path / "script.pth")
-    torch.onnx.export(layer, (torch.rand(1, 3, 2, 2),), tmp_path / "graph.pth", dynamo=False)
+    torch.save(layer.state_dict(), tmp_path / "script.pth")
+    with zipfile.ZipFile(tmp_path / "script.pth", "a") as archive:  # PyTorch no longer writes one
+        archive.writestr("script/constants.pkl", pickle.dumps(()))
+    torch.onnx.export(layer, (torch.rand(1, 3, 2, 2),), tmp_path / "graph.pth")
     np.savez(tmp_path / "arrays.npz", weight=np.zeros(1))
     (tmp_path / "plain.pth").write_bytes(pickle.dumps({"weight": [1]}))
     (tmp_path / "packed.pth").write_bytes(gzip.compress(b"x"))

@@ -396,7 +396,11 @@ def test_a_worker_with_masks(tmp_path: Path) -> None:
             network(to_tensor(low)[None], masks=torch.from_numpy(x))[0]
             for x in (padded, 0 * padded)
         )
-    assert same(found, map(to_frame, expected)) and not same(found, map(to_frame, without))
+    off, off_without = (
+        np.abs(np.array(found, int) - [*map(to_frame, frames)]) for frames in (expected, without)
+    )
+    # The worker's layout of memory changes the rounding.
+    assert off.max() <= 1 and off.mean() < 0.001 and off_without.mean() > 0.1
     with pytest.raises(VSRError, match="seem_basicvsr is guided by masks of the LR frames"):
         Restore(*arguments)
     other = make_store(tmp_path / "others", {"d": masks}, column="masks")

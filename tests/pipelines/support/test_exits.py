@@ -179,7 +179,7 @@ def test_a_user_without_a_name_gets_one(monkeypatch: pytest.MonkeyPatch) -> None
     for variable in ("LOGNAME", "USER", "LNAME", "USERNAME"):
         monkeypatch.delenv(variable, raising=False)
     monkeypatch.setattr(os, "getuid", lambda: 2**31 - 5)
-    with pytest.raises(KeyError):
+    with pytest.raises(OSError):
         getpass.getuser()
     with translate_errors():
         assert getpass.getuser() == f"user{2**31 - 5}"

@@ -411,7 +411,7 @@ def test_unknown_light_levels(tmp_path: Path) -> None:
     remade(tmp_path / "a.mp4", tmp_path / "out.mp4", codec="av1")
     same_times(tmp_path / "a.mp4", tmp_path / "out.mp4")
     with av.open(tmp_path / "out.mp4") as written:
-        assert written.streams.video[0].codec.canonical_name == "av1"
+        assert written.streams.video[0].codec_context.codec.canonical_name == "av1"
 
 
 @pytest.mark.slow

@@ -192,6 +192,7 @@ def test_lpips_is_torchmetrics(
 
     path, layers = backbones[BACKBONES[net]]
     monkeypatch.setattr(theirs, "_get_tv_model_features", lambda name, pretrained=False: layers)
+    monkeypatch.setenv("TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD", "1")  # its files predate PyTorch 1.6
     network = theirs._LPIPS(net=net)
     distance = lpips(net, path)
     for seed, size in enumerate([(48, 64), (61, 37)]):
@@ -209,8 +210,10 @@ def test_dists_is_torchmetrics(
     from torchmetrics.functional.image import dists as theirs
 
     path, layers = backbones["vgg16"]
+    distance = dists(path)
     monkeypatch.setattr(theirs, "vgg16", lambda weights: SimpleNamespace(features=layers))
-    network, distance = theirs.DISTSNetwork().requires_grad_(False), dists(path)
+    monkeypatch.setenv("TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD", "1")  # its file predates PyTorch 1.6
+    network = theirs.DISTSNetwork().requires_grad_(False)
     for seed, size in enumerate([(48, 64), (61, 37)]):
         restored, truth = pair(seed, *size)
         expected = float(network(*tensors(restored, truth)))

@@ -130,7 +130,7 @@ def test_priors_on_apples_gpu(call: Call, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("mistake", "message"),
-    [("double", "float64"), ("border", "Border"), ("pooling", "divisible"), ("operator", "frexp")],
+    [("double", "float64"), ("border", "Border"), ("pooling", "divisible"), ("operator", "ndtr")],
 )
 def test_apples_gpu_refuses_what_others_take(call: Call, mistake: str, message: str) -> None:
     assert call("plant", mistake) == call("plant", "none")

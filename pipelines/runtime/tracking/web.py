@@ -99,9 +99,14 @@ def serving(port: int) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
 
 
 def _answers(port: int) -> bool:
+    """Whether the server is ready for a browser.
+
+    It imports a module at its first query of GraphQL, and other requests fail meanwhile.
+    """
     try:
-        with closing(HTTPConnection(_HOST, port, timeout=5)) as connection:
-            connection.request("GET", "/health")
+        with closing(HTTPConnection(_HOST, port, timeout=60)) as connection:
+            query = '{"query": "{__typename}"}'
+            connection.request("POST", "/graphql", query, {"Content-Type": "application/json"})
             return connection.getresponse().status == 200
     except OSError, HTTPException:
         return False

@@ -555,7 +555,7 @@ class Planted(Gan):
                 x[None, None], x.view(1, 1, -1, 2), padding_mode="border", align_corners=True
             ),
             "pooling": lambda: F.adaptive_max_pool2d(x[None], 3),
-            "operator": lambda: torch.frexp(x),
+            "operator": lambda: torch.special.log_ndtr(x),
             "none": lambda: x * torch.tensor(2.0),
         }
         mistakes[self.mistake]()

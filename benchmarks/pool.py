@@ -39,7 +39,7 @@ class Nothing:
     drop = done
 
 
-class Unreached(pool.Direct[pool.Job, pool.Result]):
+class Unreached[Job, Result](pool.Direct[Job, Result]):
     """Makes workers stream, as on a node without the workspace."""
 
     def reached(self) -> bool:

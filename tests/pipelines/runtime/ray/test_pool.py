@@ -286,7 +286,7 @@ def test_a_worker_that_cannot_be_built_says_why(tmp_path: Path) -> None:
         pool.run({"a": {}, "b": {}}, Unloadable, Refuses(), label="paint")
 
 
-class Unreached(pool.Direct[pool.Job, pool.Result]):
+class Unreached[Job, Result](pool.Direct[Job, Result]):
     """As on a node without the workspace."""
 
     def reached(self) -> bool:

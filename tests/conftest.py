@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import secrets
 import shutil
 import signal
 import subprocess
@@ -42,6 +43,12 @@ os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = (
 os.environ |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
 os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"  # it would ask huggingface.co even for a local hub
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
+# Ray saves a token when it first starts. No test may depend on whether that has happened yet.
+_TOKEN = Path.home() / ".ray" / "auth_token"
+if not _TOKEN.exists():
+    _TOKEN.parent.mkdir(exist_ok=True)
+    _TOKEN.touch(0o600)
+    _TOKEN.write_text(secrets.token_hex(32))
 
 prepare_process()
 logs.configure()

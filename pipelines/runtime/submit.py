@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from pipelines.own_code import observed
 from pipelines.runtime import job
+from pipelines.runtime.ray import tokens
 from pipelines.runtime.storage import package
 from pipelines.runtime.submission import Submission, pack
 from pipelines.support.disk.atomic import write
@@ -69,6 +70,7 @@ def connect(address: str | None) -> JobSubmissionClient:
             "no cluster is given: set --address or RAY_API_SERVER_ADDRESS to the URL of its "
             "dashboard, e.g. http://127.0.0.1:8265."
         )
+    tokens.leave_it_to_the_server()
     from ray.job_submission import JobSubmissionClient
 
     with _translate_errors(address):
@@ -304,7 +306,7 @@ def _translate_errors(address: str) -> Iterator[None]:
             raise VSRError(
                 f"the cluster at {address} rejects the request ({last[:300]}): {remedy}."
             ) from error
-        if "401" in reason or "403" in reason or "nauthenticated" in reason:
+        if re.search(r"\b40[13]\b|nauthenticated", reason):
             raise VSRError(_rejected_token(address)) from error
         raise VSRError(
             f"the cluster at {address} does not answer ({reason[:300]}): check that its head node "
@@ -315,5 +317,6 @@ def _translate_errors(address: str) -> Iterator[None]:
 def _rejected_token(address: str) -> str:
     return (
         f"the cluster at {address} rejects the token: set RAY_AUTH_MODE=token, and "
-        "RAY_AUTH_TOKEN_PATH to a file with the token of its head node."
+        "RAY_AUTH_TOKEN_PATH to a file with the token of its head node, or RAY_AUTH_MODE=disabled "
+        "if it has none."
     )

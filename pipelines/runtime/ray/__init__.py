@@ -1,7 +1,8 @@
 """Runs a stage's work on Ray, which spreads it over cores, GPUs and machines.
 
-Read `cluster.py` first: it starts or joins a cluster. `sizing.py` chooses the number and size of
-the workers, and `gpus.py` waits for their GPUs. The stage's own process is called the driver.
+Read `cluster.py` first: it starts or joins a cluster, with the token of `tokens.py`. `sizing.py`
+chooses the number and size of the workers, and `gpus.py` waits for their GPUs. The stage's own
+process is called the driver.
 
 Work on clips goes through `pool.py`:
 

@@ -29,7 +29,7 @@ from ray.exceptions import RayError
 from pipelines.own_code.file_names import OUR_PACKAGES
 from pipelines.runtime import shortcuts
 from pipelines.runtime.processes import descendants
-from pipelines.runtime.ray import gpus
+from pipelines.runtime.ray import gpus, tokens
 from pipelines.runtime.resources import cores
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
@@ -173,6 +173,8 @@ def _is_running(process: psutil.Process) -> bool:
 def _init(options: dict[str, Any]) -> None:
     """Call `ray.init`, then restore the SIGTERM handler: Ray's would exit without cleaning up."""
     address = options["address"]
+    if address == "local":
+        tokens.provide_for_local_cluster()
     handler = signal.getsignal(signal.SIGTERM)
     try:
         # Ray puts the working directory first on the path of every worker, where the user's own

@@ -115,7 +115,8 @@ def cluster() -> Iterator[tuple[str, list[bytes]]]:
 @pytest.mark.slow
 def test_a_submitted_package_has_no_secret_and_no_history(root, cluster, tmp_path):
     address, uploads = cluster
-    environment = {name: value for name, value in os.environ.items() if name != "RAY_ADDRESS"}
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("RAY_")}
+    environment["HOME"] = str(tmp_path)  # without a token, as the server wants none
     said = subprocess.run(
         [sys.executable, "-P", "-m", "pipelines.cli", "submit", "--address", address],
         cwd=root,

@@ -153,3 +153,18 @@ def test_a_cluster_of_another_version_is_told(monkeypatch: pytest.MonkeyPatch) -
     said = r"RAY_ADDRESS=auto \(Version mismatch: .* Ray: 2.59.0 This process was started with: Ray: 2.60.0\): check that it runs with"
     with pytest.raises(VSRError, match=said), connect():
         pass
+
+
+@pytest.mark.slow
+def test_a_local_cluster_needs_no_home_folder() -> None:
+    program = """
+import ray
+from pipelines.runtime.ray.cluster import connect
+with connect():
+    print(ray.get(ray.remote(lambda: 6 * 7).remote()))
+"""
+    environment = {name: value for name, value in os.environ.items() if "RAY_A" not in name}
+    printed = subprocess.check_output(
+        [sys.executable, "-c", program], env=environment | {"HOME": "/proc/none"}, text=True
+    )
+    assert printed.split()[-1] == "42"

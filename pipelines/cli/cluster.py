@@ -70,7 +70,7 @@ def submit(
             state, lock = submitting.follow(client, name, root, say)
         except submitting.LibrariesMissing as missing:
             say(f"{name}: {missing}, so Ray installs this machine's. That can take minutes.")
-            name = submitting.restart_with_libraries(client, submission, name, missing.ray)
+            name = submitting.restart_with_libraries(client, submission, missing.ray)
             state, lock = submitting.follow(client, name, root, say)
     except KeyboardInterrupt:
         if sys.stdin.isatty() and not typer.confirm(f"\nLeave {name} running?", default=True):

@@ -129,15 +129,15 @@ def attach_or_start(
 
 
 def restart_with_libraries(
-    client: JobSubmissionClient, wanted: Submission, name: str, ray_version: str
+    client: JobSubmissionClient, wanted: Submission, ray_version: str
 ) -> str:
-    """Replace the job `name`, which lacked libraries, by one that brings them; return its id.
+    """Follow a job that lacked libraries with one that brings them; return its id.
+
+    The failed job stays, since one with the same id would continue its log.
 
     Raises:
         VSRError: the cluster does not accept the job.
     """
-    with _translate_errors(str(client.get_address())):
-        client.delete_job(name)
     return attach_or_start(client, wanted, package.pinned(ray_version))[0]
 
 

@@ -489,8 +489,10 @@ def test_a_job_that_lacks_libraries_is_replaced_by_one_that_brings_them(root, tm
         async def tail_job_logs(self, name: str) -> AsyncIterator[str]:
             yield done.stdout
 
-        def delete_job(self, name: str) -> None:
-            self.jobs.clear()
+        def get_job_info(self, name: str) -> Any:
+            info = super().get_job_info(name)
+            info.status = "FAILED"
+            return info
 
         def submit_job(self, runtime_env: dict[str, Any], **options: Any) -> None:
             self.runtime_env = RuntimeEnv(**runtime_env)  # as Ray validates it
@@ -502,7 +504,7 @@ def test_a_job_that_lacks_libraries_is_replaced_by_one_that_brings_them(root, tm
     with pytest.raises(submit.LibrariesMissing, match="versions of torch, of-no-index$") as caught:
         submit.follow(cluster, name, root)
     assert caught.value.ray == metadata.version("ray")
-    assert submit.restart_with_libraries(cluster, wanted, name, "2.57.1") == name
+    assert submit.restart_with_libraries(cluster, wanted, "2.57.1") != name  # or it has that log
     expected = {"ray[default,train]==2.57.1", f"dvc=={metadata.version('dvc')}"}
     assert expected < set(cluster.runtime_env["uv"]["packages"])
 

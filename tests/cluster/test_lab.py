@@ -227,9 +227,12 @@ def wait_until(condition, job):
         time.sleep(1)
 
 
+ITERATIONS = 2500
+
+
 def many_steps(tree):
     own_network(tree)
-    tree["methods"]["own"]["small"]["training"] |= {"iterations": 400, "validate_every": 100}
+    tree["methods"]["own"]["small"]["training"] |= {"iterations": ITERATIONS, "validate_every": 250}
 
 
 @pytest.mark.long
@@ -240,14 +243,14 @@ def test_a_job_of_rays_own_command_is_stopped_and_the_rayjob_resumes_it(lab):
     laptop = partial(lab.hosts.run, "laptop", cwd=STUDY)
     (typed,) = re.findall(r"^ray job submit.*", (ROOT / "infra/README.md").read_text(), re.M)
     job = lab.hosts.start("laptop", "sh", "-ec", typed, cwd=STUDY)
-    unpacked = "head/ray/session_latest/runtime_resources/working_dir_files/*"
+    unpacked = "head/ray/session_2*/runtime_resources/working_dir_files/*"
     wait_until(lambda: any(lab.hosts.folder.glob(f"{unpacked}/.vsr/work/*/last.pt")), job)
     laptop("ray", "job", "stop", re.search(r"raysubmit_\w+", job.log.read_text())[0])
     job.wait()
     (checkpoint,) = lab.hosts.folder.glob(f"{unpacked}/.vsr/work/*/last.pt")
     step = state.load(checkpoint)["step"]
     shutil.rmtree(checkpoint.parents[2])
-    assert 0 < step < 400, job.log.read_text()
+    assert 0 < step < ITERATIONS, job.log.read_text()
 
     manual = (ROOT / "infra/kuberay/README.md").read_text()
     (archive,) = re.findall(r"^git archive.*", manual, re.M)
@@ -261,7 +264,7 @@ def test_a_job_of_rays_own_command_is_stopped_and_the_rayjob_resumes_it(lab):
     submit = "ray", "job", "submit", "--runtime-env-json", environment, "--"
     log = laptop(*submit, *spec["entrypoint"].split())
     print(job.log.read_text(), log)
-    assert f"resuming at step {step}/400" in log and "report" in stages(log, "uploaded")
+    assert f"resuming at step {step}/{ITERATIONS}" in log and "report" in stages(log, "uploaded")
     assert not any(lab.hosts.folder.glob("head/home/vsr-jobs/checkpoints/*"))
     runs = "import mlflow; print(*mlflow.search_runs(experiment_names=['vsr/methods']).status)"
     statuses = lab.python(runs)

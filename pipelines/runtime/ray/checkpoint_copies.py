@@ -18,7 +18,9 @@ from pipelines.training.state import is_damaged
 
 VARIABLE = settings.CHECKPOINTS.name
 
-_SECONDS = 5.0
+_POLL_SECONDS = 0.1
+"""Short, since a job that is killed loses the steps of a checkpoint that has no copy yet."""
+_RETRY_SECONDS = 5.0
 
 
 @contextmanager
@@ -55,7 +57,7 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
         ) from error
 
     uploaded = reported = _version(checkpoint)
-    backoff = Backoff(_SECONDS)
+    backoff = Backoff(_RETRY_SECONDS)
 
     def upload() -> None:
         """Upload the checkpoint if it has changed since the last upload.
@@ -81,7 +83,7 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
             uploaded = version
             backoff.reset()
 
-    with repeating(upload, _SECONDS):
+    with repeating(upload, _POLL_SECONDS):
         try:
             yield
         finally:

@@ -329,7 +329,8 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
     if program == 0:
         ctypes.CDLL(None).prctl(1, signal.SIGKILL)  # PR_SET_PDEATHSIG
         return
-    _mask_signals(signal.SIG_UNBLOCK)
+    # Here they stay blocked: Ray and Slurm stop a job with a signal to each of its processes, and
+    # the child must get the time to clean up.
     for file in files:
         os.close(file)
     null = os.open(os.devnull, os.O_RDWR)

@@ -244,6 +244,17 @@ def test_a_module_runs_as_with_python(probe: Path) -> None:
     assert missing.returncode == 1 and "No module named missing" in missing.stderr
 
 
+def test_a_stage_may_clean_up_when_all_processes_get_a_signal(probe: Path) -> None:
+    process = started(probe, "wait")
+    process.stdout.readline()
+    stage = psutil.Process(int(process.stdout.readline()))
+    stage.parent().terminate()
+    time.sleep(0.5)
+    stage.send_signal(signal.SIGINT)
+    process.communicate()
+    assert process.returncode == 7
+
+
 def test_the_safe_path_of_a_stage_does_not_reach_the_scripts_that_it_starts(
     probe: Path, tmp_path: Path
 ) -> None:

@@ -240,6 +240,10 @@ def many_steps(tree):
 def test_a_job_of_rays_own_command_is_stopped_and_the_rayjob_resumes_it(lab):
     """The commands are those of the manual and of job.yaml. Each job gets a new folder."""
     root = prepare_pans(lab, many_steps)
+    # The laptop gets no own-code.lock from these jobs, so it has to import the network itself.
+    (root / "networks/net.py").write_text(
+        NETWORK.replace("from of_workers import SCALE", "SCALE = 4")
+    )
     laptop = partial(lab.hosts.run, "laptop", cwd=STUDY)
     (typed,) = re.findall(r"^ray job submit.*", (ROOT / "infra/README.md").read_text(), re.M)
     job = lab.hosts.start("laptop", "sh", "-ec", typed, cwd=STUDY)

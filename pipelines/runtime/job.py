@@ -19,6 +19,7 @@ import platform
 import signal
 import subprocess
 import sys
+import time
 import zipfile
 import zlib
 from importlib import metadata
@@ -154,13 +155,18 @@ def _run(root: Path, *command: str) -> int:
     """
     code = root / _UNPACKED if (root / _UNPACKED).is_dir() else root
     path = os.pathsep.join(filter(None, (str(code), os.environ.get("PYTHONPATH"))))
+    # The signal is only noted: an exception could come before `Popen` has returned the process.
+    signals: list[int] = []
+    previous = signal.signal(signal.SIGTERM, lambda number, frame: signals.append(number))
     process = subprocess.Popen(command, cwd=root, env={**os.environ, "PYTHONPATH": path})
-    try:
-        return process.wait()
-    except SystemExit:
+    while process.poll() is None and not signals:
+        time.sleep(0.05)
+    signal.signal(signal.SIGTERM, previous)
+    if signals:
         process.terminate()
         process.wait()
-        raise
+        _end(signals[0], None)
+    return process.returncode
 
 
 def _end(number: int, frame: FrameType | None) -> None:

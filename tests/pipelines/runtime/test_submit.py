@@ -289,7 +289,8 @@ def test_a_stopped_job_ends_when_its_command_has_cleaned_up(tmp_path: Path) -> N
     command = (
         "import signal, sys, time; from pathlib import Path\n"
         "signal.signal(signal.SIGTERM, lambda *_: sys.exit(Path('clean').touch()))\n"
-        "print('started', flush=True); time.sleep(500)"
+        "print('started', flush=True)\n"
+        "for _ in range(5000): time.sleep(0.1)"
     )
     script = (
         "import signal, sys; from pathlib import Path; from pipelines.runtime import job\n"

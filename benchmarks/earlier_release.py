@@ -1,6 +1,7 @@
 """Steps of the small diffusion networks and DCGU, and a stage without work, over those of 0.10.
 
-Both releases run in this environment. The earlier one comes from the repository's history.
+Both releases run in this environment, and at the same time, as a shared machine's speed drifts.
+The earlier one comes from the repository's history.
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ import os
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from pipelines.runtime import shortcuts
 from pipelines.support import checkout
 
 COMMIT = "948ef3a"
@@ -23,9 +26,12 @@ def main() -> dict[str, float]:
     with tempfile.TemporaryDirectory() as folder:
         subprocess.run(["git", "clone", "--quiet", checkout.CODE, folder], check=True)
         subprocess.run(["git", "checkout", "--quiet", COMMIT], cwd=folder, check=True)
+        # Its shortcuts would switch themselves off under today's DVC and Ray.
+        guard = Path(folder, "pipelines/runtime/shortcuts/__init__.py")
+        guard.write_text(f"{guard.read_text()}\nKNOWN = {shortcuts.KNOWN!r}\n")
         subprocess.run([sys.executable, "-m", "compileall", "-q", folder], check=True)
-        earlier = _seconds(Path(folder))
-    today = _seconds(checkout.CODE)
+        with ThreadPoolExecutor(2) as pool:
+            earlier, today = pool.map(_seconds, (Path(folder), checkout.CODE))
     ratios = {case: today[case] / earlier[case] for case in today}
     for case, ratio in ratios.items():
         print(

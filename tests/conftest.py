@@ -7,6 +7,7 @@ import os
 import secrets
 import shutil
 import signal
+import socketserver
 import subprocess
 import sys
 import time
@@ -137,6 +138,20 @@ def keep_networks_folder() -> Iterator[None]:
     """Undo what a command that runs in this process does: it points VSR_NETWORKS to its workspace."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("VSR_NETWORKS", os.environ.get("VSR_NETWORKS", ""))
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def servers_let_clients_hang_up() -> Iterator[None]:
+    """Keep a test's server from printing a traceback into the output of a command that hangs up."""
+    report = socketserver.BaseServer.handle_error
+
+    def report_others(*arguments: Any) -> None:
+        if not isinstance(sys.exception(), ConnectionError):
+            report(*arguments)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(socketserver.BaseServer, "handle_error", report_others)
         yield
 
 

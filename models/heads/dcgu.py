@@ -519,13 +519,8 @@ class DCGU(Head):
         similarity, kept = self._compare(query, keys)
         weights = kept
         if match_weights is not None:
-            weights = torch.cat(
-                [
-                    kept[:, : self.neighbours],
-                    kept[:, self.neighbours :] * match_weights[:, None, None],
-                ],
-                dim=1,
-            )
+            factors = match_weights[:, None].expand(-1, kept.shape[1] - self.neighbours)
+            weights = kept * F.pad(factors, (self.neighbours, 0), value=1)[..., None]
         out = SpatialFilter.apply(candidates, centre, weights, filters, phases, self.taps).addcmul_(
             total, centre[:, None]
         )
@@ -533,13 +528,15 @@ class DCGU(Head):
             return out
         if self.range_filter == "similarity":
             weights = similarity * kept
-            weights = self.delta * weights / weights.sum(dim=1, keepdim=True)
+            factor = self.delta / weights.sum(dim=1, keepdim=True)
         else:
             distance = torch.cdist(
                 candidates, query[:, EMBEDDING:].mT, compute_mode="donot_use_mm_for_euclid_dist"
             )
-            weights = -self.delta * distance * kept
-        return out.baddbmm_(weights.mT, candidates)
+            weights, factor = distance * kept, -self.delta
+        # In this order, the gradient of the weights has their layout. A transposed one would make
+        # every elementwise step of the backward pass several times slower.
+        return out.add_(((candidates.mT @ weights) * factor).mT)
 
     def _compare(self, query: Tensor, keys: Tensor) -> tuple[Tensor, Tensor]:
         """Return the similarities of HR pixels to their candidates (Eq. 6), and the gate.

@@ -30,11 +30,12 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     cells = network.update_block.recurrent_block.children()
     motion = network.update_block.motion_encoder.out_channels
     network.update_block.recurrent_block = nn.ModuleList(SplitGRU(cell, motion) for cell in cells)
+    mixing = network.update_block.motion_encoder.convcorr1
+    mixing[0] = Mixing(mixing[0], network.corr_block.radius)
     network.eval().to(device)
     layout = torch.channels_last if device == "cpu" else torch.contiguous_format
     network.to(memory_format=layout)
     if device == "cpu":
-        network.update_block.motion_encoder.convcorr1[0].__class__ = Mixing
         use_native(network)
 
     def estimate(frames: Tensor) -> tuple[Tensor, Tensor]:

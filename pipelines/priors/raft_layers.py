@@ -6,6 +6,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from models.native.convolution import NativeConv2d
+from models.native.routine import inferring
+from models.native.windows import read_windows
 from pipelines.priors.products import linear, matmul
 
 
@@ -28,10 +31,14 @@ class Correlation:
     def around(self, positions: Tensor) -> Tensor:
         """Interpolate each level in a window around every pixel's position (N, 2, H, W), x first.
 
-        Returns (N, levels * (2 radius + 1)², H, W).
+        Returns (N, levels * (2 radius + 1)², H, W). A window comes row by row, and in torchvision
+        column by column; see `Mixing`.
         """
         count, _, height, width = positions.shape
         x, y = positions.transpose(0, 1).flatten(1)
+        if inferring(positions):
+            pixels = read_windows(self._volumes, x, y, self._radius)
+            return pixels.view(count, height, width, -1).permute(0, 3, 1, 2)
         windows = [
             self._window(volume, x / 2**level, y / 2**level)
             for level, volume in enumerate(self._volumes)
@@ -39,7 +46,7 @@ class Correlation:
         return torch.cat(windows).view(-1, count, height, width).transpose(0, 1)
 
     def _window(self, volume: Tensor, x: Tensor, y: Tensor) -> Tensor:
-        """Interpolate maps (M, H, W) around (M,) positions, to (columns, rows, M).
+        """Interpolate maps (M, H, W) around (M,) positions, to (rows, columns, M).
 
         All points of a window have the same fractions, so each value is read once.
         """
@@ -50,8 +57,7 @@ class Correlation:
         indices = ((rows + first_rows) * width)[:, None] + columns
         values = volume.flatten().index_select(0, indices.flatten()).view(indices.shape)
         values = (values[:-1] * above[:, None]).addcmul_(values[1:], below[:, None])
-        window = (values[:, :-1] * left).addcmul_(values[:, 1:], right)
-        return window.transpose(0, 1)
+        return (values[:, :-1] * left).addcmul_(values[:, 1:], right)
 
     def _axis(self, positions: Tensor, size: int) -> tuple[Tensor, Tensor, Tensor]:
         """Return the 2 radius + 2 indices around (M,) positions, and the weights of the lower and
@@ -65,17 +71,18 @@ class Correlation:
         return indices, inside[:-1] * (1 - fraction), inside[1:] * fraction
 
 
-class Mixing(nn.Conv2d):
-    """A 1x1 convolution that reads the result of `Correlation.around` without reordering it."""
+class Mixing(nn.Module):
+    """torchvision's 1x1 convolution of the correlations, for the order of `Correlation.around`."""
 
-    bias: Tensor
+    def __init__(self, conv: nn.Conv2d, radius: int) -> None:
+        super().__init__()
+        side = 2 * radius + 1
+        by_columns = conv.weight.detach().view(conv.out_channels, -1, side, side)
+        self.weight = nn.Parameter(by_columns.mT.flatten(1))
+        self.bias = conv.bias
 
     def forward(self, x: Tensor) -> Tensor:
-        count, _, height, width = x.shape
-        # oneDNN reads only its second factor transposed.
-        planes = linear(self.weight.flatten(1), x.transpose(0, 1).flatten(1).T)
-        pixels = planes.T.contiguous().add_(self.bias)
-        return pixels.view(count, height, width, -1).permute(0, 3, 1, 2)
+        return linear(x.movedim(1, -1), self.weight, self.bias).movedim(-1, 1)
 
 
 class SplitGRU(nn.Module):
@@ -105,17 +112,24 @@ class SplitGRU(nn.Module):
 
     def forward(self, hidden: Tensor, context: Tensor, motion: Tensor) -> Tensor:
         """Return the next hidden state. `context` is the result of `of_context`."""
-        gates, candidate = self.of_motion(motion).add_(context).split(2 * self._hidden, dim=1)
-        update, reset = self.of_hidden(hidden).add_(gates).sigmoid_().chunk(2, dim=1)
-        candidate = self.of_reset(reset * hidden).add_(candidate)
+        gates, candidate = self.of_motion(motion, skip=context).split(2 * self._hidden, dim=1)
+        update, reset = self.of_hidden(hidden, skip=gates).sigmoid_().chunk(2, dim=1)
+        candidate = self.of_reset(reset * hidden, skip=candidate)
         # tanh, which a CPU computes five times as fast like this
         return hidden.lerp(candidate.mul_(2).sigmoid_().mul_(2).sub_(1), update)
+
+
+class _Adding(NativeConv2d):
+    """A convolution of any kernel that adds `skip`. Native code does so as it stores its results."""
+
+    def is_native(self, x: Tensor) -> bool:
+        return self.kernel_size == (3, 3) and super().is_native(x)
 
 
 def _convolution(weight: Tensor) -> nn.Conv2d:
     """A convolution without a bias that keeps the size."""
     outputs, inputs, height, width = weight.shape
     padding = height // 2, width // 2
-    conv = nn.Conv2d(inputs, outputs, (height, width), padding=padding, bias=False, device="meta")
+    conv = _Adding(inputs, outputs, (height, width), padding=padding, bias=False, device="meta")
     conv.weight = nn.Parameter(weight.detach().clone())
     return conv

@@ -5,6 +5,7 @@ published weights if available.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Literal
 
@@ -21,6 +22,7 @@ from benchmarks.flows import warping_error
 from models.common.dis import DenseInverseSearch
 from models.common.resize import imresize
 from models.common.threads import limit_threads
+from models.native import routine
 from pipelines import params, weights
 from pipelines.clips import synthetic
 from pipelines.clips.levels import to_tensor
@@ -323,15 +325,21 @@ def test_raft_is_torchvisions_pair_by_pair(
         assert np.abs(found[index + 1]["flow_backward"] - expected).max() < 1e-2
 
 
-def test_the_correlations_are_torchvisions() -> None:
+@pytest.mark.parametrize("radius", [3, 4])
+@pytest.mark.parametrize("engine", [nullcontext, routine.disabled])
+def test_the_correlations_are_torchvisions(radius, engine) -> None:
     """Also between pixels, outside the frame, and on levels of odd sizes."""
     generator = torch.Generator().manual_seed(0)
     first, second = torch.randn(2, 2, 128, 17, 22, generator=generator)
     positions = torch.rand(2, 2, 17, 22, generator=generator) * 40 - 10
-    theirs = CorrBlock(num_levels=4, radius=3)
+    positions[0, :, 0, :2] = torch.tensor([-1e12, 1e12])
+    theirs = CorrBlock(num_levels=4, radius=radius)
     theirs.build_pyramid(first, second)
-    found = Correlation(first, second, levels=4, radius=3).around(positions)
-    torch.testing.assert_close(found, theirs.index_pyramid(positions), atol=1e-4, rtol=0)
+    with engine(), torch.no_grad():
+        found = Correlation(first, second, levels=4, radius=radius).around(positions)
+    side = 2 * radius + 1
+    by_columns = found.unflatten(1, (4, side, side)).transpose(2, 3).flatten(1, 3)
+    torch.testing.assert_close(by_columns, theirs.index_pyramid(positions), atol=1e-4, rtol=0)
 
 
 @pytest.mark.parametrize(

@@ -161,7 +161,7 @@ def _measure_video(path: Path, stretch: Stretch, first: int) -> Piece:
     to_thumbnail, to_columns, to_luma = _thinner("rgb24"), _thinner("gray"), _thinner("gray")
 
     def seen() -> Generator[Seen]:
-        with open_at(path, stretch.start, rough=True) as (_, frames):
+        with open_at(path, stretch.start, rough="noref") as (_, frames):
             beyond = 0
             for number, frame in enumerate(frames, first):
                 height, width = frame.height, frame.width

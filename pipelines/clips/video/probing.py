@@ -28,6 +28,7 @@ from pipelines.clips.video.reader import (
     Sound,
     VideoReader,
     fraction,
+    has_alpha,
     packet_times,
     side_data,
 )
@@ -166,7 +167,7 @@ def probe(
         VSRError: the file is missing, has no video, is truncated or damaged, or its frames change
             size.
     """
-    with VideoReader(path, raw) as file:
+    with VideoReader(path, raw, rough="all") as file:
         sizes: set[tuple[int, int]] = set()
         stamps: list[int | None] = []
         durations: list[int] = []
@@ -253,7 +254,7 @@ class _FirstFrame:
         self.pixels = frame.format.name
         self.depth = max((part.bits for part in frame.format.components), default=8)
         self.depth = 8 if self.pixels == "pal8" else self.depth
-        self.alpha = any(part.is_alpha for part in frame.format.components) or self.pixels == "pal8"
+        self.alpha = has_alpha(frame.format)
         self.siting = colour_tags.siting(frame)
         self.interlaced = (
             bool(frame.interlaced_frame) or stream.codec_context.field_order > _PROGRESSIVE

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from fractions import Fraction
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, Literal, cast
 
 import av
 import numpy as np
@@ -22,6 +22,9 @@ from pipelines.clips.video.process import damaged, url, without_tags
 from pipelines.clips.video.raw import Raw, is_raw, named
 from pipelines.support import limits, settings
 from pipelines.support.errors import VSRError
+
+Rough = Literal["noref", "all"]
+"""The frames that no other frame depends on, or all, whose pixels are then of no use."""
 
 _BROADCAST = {"mpegts", "mpeg"}
 """Containers of broadcast recordings, which may begin and end in the middle of the stream."""
@@ -82,11 +85,11 @@ class Extras:
 class VideoReader:
     """A context manager that opens a file's main video track with a single-threaded decoder.
 
-    For a raw `.yuv` file, `raw` overrides the format in its name. `rough` skips the decoder's
-    deblocking filter for the frames that no other frame depends on.
+    For a raw `.yuv` file, `raw` overrides the format in its name. `rough` names the frames for which
+    the decoder saves time by skipping its deblocking filter, unless they have transparency.
     """
 
-    def __init__(self, path: Path, raw: Raw | None = None, *, rough: bool = False) -> None:
+    def __init__(self, path: Path, raw: Raw | None = None, *, rough: Rough | None = None) -> None:
         if not path.is_file():
             raise VSRError(
                 f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path "
@@ -158,8 +161,8 @@ class VideoReader:
         self.decoder.options = (
             {} if self.decoder.name == _MARKS_DAMAGE else {"err_detect": "explode"}
         )
-        if self._rough:
-            self.decoder.options["skip_loop_filter"] = "noref"
+        if self._rough and not (self.decoder.format and has_alpha(self.decoder.format)):
+            self.decoder.options["skip_loop_filter"] = self._rough
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
@@ -392,6 +395,11 @@ def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
             if packet.size and not packet.is_discard
         )
         return sorted((packet.pts or 0, packet.duration or 0) for packet in packets)
+
+
+def has_alpha(pixels: av.VideoFormat) -> bool:
+    """Whether a pixel format can hold transparency."""
+    return pixels.name == "pal8" or any(part.is_alpha for part in pixels.components)
 
 
 def side_data(frame: av.VideoFrame) -> Iterator[Any]:

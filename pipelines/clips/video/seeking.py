@@ -17,7 +17,7 @@ import av
 import numpy as np
 
 from pipelines.clips.video.process import damaged
-from pipelines.clips.video.reader import VideoReader
+from pipelines.clips.video.reader import Rough, VideoReader
 from pipelines.support.errors import VSRError
 
 _WITHOUT_TIMES = ("avi", "gif")
@@ -80,7 +80,7 @@ def stretches(path: Path, least: int) -> tuple[list[Stretch], bool]:
 
 @contextmanager
 def open_at(
-    path: Path, stamp: int | None, *, rough: bool = False
+    path: Path, stamp: int | None, *, rough: Rough | None = None
 ) -> Iterator[tuple[VideoReader, Iterator[av.VideoFrame]]]:
     """Open a video, and yield it with its frames from the one with `stamp` on; None is the first.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cv2
 import numpy as np
 import pytest
 import skimage.data
@@ -68,3 +69,21 @@ def test_only_flat_frames_are_scored_with_a_note():
 
 def test_without_ground_truth_a_method_cannot_hide_a_frame_by_blanking_it():
     assert scored({"fade": [BLACK, PHOTO]}, "rgb", 0, 0, has_truth=False).frames == 2
+
+
+@pytest.mark.parametrize("width", [320, 323])
+def test_a_tall_frame_is_flat_by_the_error_of_all_its_rows(width):
+    """Its middle rows are examined first, and must not decide otherwise."""
+    generator = np.random.default_rng(0)
+    verdicts = set()
+    for rows in np.s_[:], np.s_[:40], np.s_[170:230], np.s_[136:140]:
+        for strength in np.geomspace(0.1, 12, 25):
+            frame = np.full((400, width, 3), 100.0)
+            frame[rows] += generator.normal(0, strength, frame[rows].shape[:2])[..., None]
+            frame = frame.round().astype(np.uint8)
+            grey = frame[..., 0].astype(np.float32)
+            small = cv2.resize(grey, (width // 4, 100), interpolation=cv2.INTER_AREA)
+            error = np.sqrt(np.mean((grey - cv2.resize(small, (width, 400))) ** 2))
+            assert is_flat(frame) == (error < 0.5)
+            verdicts.add(is_flat(frame))
+    assert verdicts == {True, False}

@@ -23,6 +23,7 @@ from pipelines.graph.kinds.measure import MEASURE
 from pipelines.graph.kinds.shared import HR_CLIPS, NETWORK_CODE, TESTED_NETWORK
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.resources import device_here
 from pipelines.runtime.reuse import earlier, timings
 from pipelines.support.machine.cpu import all_threads, prepare_process
 from pipelines.training import saved_network
@@ -135,7 +136,6 @@ def measured(
     from pipelines import networks
     from pipelines.restoring.cost import cost
     from pipelines.restoring.measure import FRAMES, measure, of_corpus, with_priors
-    from pipelines.runtime.ray.gpus import device_here
     from pipelines.weights import Missing
 
     store = Store(hr)

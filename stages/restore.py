@@ -16,6 +16,7 @@ from pipelines.params.references import why_not_given
 from pipelines.priors import assignment
 from pipelines.restoring.any_rate import RateChange
 from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.resources import device_here
 from pipelines.training import saved_network
 from stages.common import Job, begin, check_data, end, main
 
@@ -109,7 +110,6 @@ def _announce(
     from models.common.threads import limit_threads
     from pipelines.restoring import forecast
     from pipelines.runtime.placement import on_worker
-    from pipelines.runtime.ray.gpus import device_here
 
     sizes = [(clip.frames, fit.size(clip)) for clip in map(lr.clip, clips)]
     job = forecast.Job(sizes, passes.window, passes.overlap, passes.mirrored)

@@ -25,7 +25,6 @@ from pipelines.training.starts.flow import flow_task
 from pipelines.training.task_protocol import Task
 from pipelines.weights import pretrained
 from stages.common import Job, begin, end, main
-from stages.ray_train import train
 
 
 def run(job: Job) -> None:
@@ -47,6 +46,8 @@ def run(job: Job) -> None:
     }
     out = job.output
     if start.training and start.network != PIPELINE:
+        from stages.ray_train import train  # Ray Train takes a second to import
+
         create = partial(networks.create, start.network, **start.options)
         part, source = (
             ("autoencoder", "frames")

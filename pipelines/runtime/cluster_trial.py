@@ -27,6 +27,7 @@ from pipelines.restoring.restore import restore
 from pipelines.runtime.doctor import Check
 from pipelines.runtime.ray import dvc_remote, gpus, trainer
 from pipelines.runtime.ray.cluster import connect
+from pipelines.runtime.resources import device_here
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.uploads import to_device
@@ -118,7 +119,7 @@ def _versions() -> dict[str, str]:
 
 def _examine_node() -> tuple[str, dict[str, str], np.ndarray]:
     """Return this node's device name, its library versions, and the test clip as restored here."""
-    device = gpus.device_here() if ray.get_gpu_ids() else "cpu"
+    device = device_here() if ray.get_gpu_ids() else "cpu"
     return (
         torch.cuda.get_device_name() if device == "cuda" else "CPU",
         _versions(),

@@ -5,7 +5,11 @@ Every function raises `VSRError` if its environment variable has an invalid valu
 
 from __future__ import annotations
 
+import socket
+import sys
+
 from pipelines.support import settings
+from pipelines.support.errors import VSRError
 from pipelines.support.machine import cuda
 from pipelines.support.machine.cpu import importing_torch, usable_cores
 
@@ -40,3 +44,44 @@ def may_use_gpu() -> bool:
         return wanted > 0
     with importing_torch():
         return cuda.usable()
+
+
+def device_here() -> str:
+    """Return the device on which this process runs networks: `cuda` or `cpu`.
+
+    Raises:
+        VSRError: Ray assigned a GPU to this process or `VSR_GPUS` requests one, but PyTorch cannot
+            use any.
+    """
+    ray = sys.modules.get("ray")  # a process that has not imported it is none of its workers
+    assigned = ray is not None and ray.is_initialized() and bool(ray.get_gpu_ids())
+    if not assigned and wanted_gpus() == 0:
+        return "cpu"
+    if assigned and (fault := cuda.fault()):
+        raise VSRError(
+            f"the GPU of the node {socket.gethostname()} cannot be used, because {fault}; or set "
+            "VSR_GPUS=0 to use the CPU."
+        )
+    if cuda.usable():
+        return "cuda"
+    if assigned:
+        raise VSRError(
+            f"the node {socket.gethostname()} declares a GPU to Ray, but PyTorch finds none there: "
+            "run `vsr doctor` on it and check that its container is started with the GPUs, or set "
+            "VSR_GPUS=0 to use the CPU."
+        )
+    if wanted_gpus():
+        raise no_gpu_here()
+    return "cpu"
+
+
+def no_gpu_here() -> VSRError:
+    """The error for a machine without a usable GPU, on which `VSR_GPUS` asks for one."""
+    if fault := cuda.fault():
+        return VSRError(
+            f"VSR_GPUS is {wanted_gpus()}, but the GPU cannot be used, because {fault}."
+        )
+    return VSRError(
+        f"VSR_GPUS is {wanted_gpus()}, but this machine has no GPU: set RAY_ADDRESS to a cluster that "
+        "has one, or VSR_GPUS=0 to use the CPU."
+    )

@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any, cast
 
@@ -165,9 +165,12 @@ def _analyse(module: str, file: Path) -> Syntax:
 def recall(path: Path) -> None:
     """Load the cache of file analyses that `remember` saved. An unreadable file is ignored."""
     with suppress(OSError, ValueError, TypeError, AttributeError):
-        _analysed.update(
-            {key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()}
-        )
+        _analysed.update(_saved(path, path.stat().st_mtime_ns))
+
+
+@lru_cache(maxsize=1)  # a stage asks several times
+def _saved(path: Path, written: int) -> dict[str, Syntax]:
+    return {key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()}
 
 
 def remember(path: Path) -> None:

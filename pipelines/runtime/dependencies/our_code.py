@@ -74,8 +74,9 @@ def guard(expected: Expected | None, imported_since: float | None) -> None:
     current = expected
     if expected is None:
         return
-    for module in list(sys.modules.values()):
-        file = getattr(module, "__dict__", {}).get("__file__")
+    # Not all modules: in a forked process, each one that is touched costs a copy of its page.
+    for name in ("__main__", *map(_module_of, expected.digests)):
+        file = getattr(sys.modules.get(name), "__file__", None)
         if isinstance(file, str):
             _compare(file, imported_since)
     if not _has_hook:
@@ -123,10 +124,13 @@ def _file_of(name: str) -> Path:
     return file_names.our_folders()[package] / inside
 
 
+def _module_of(name: str) -> str:
+    return name.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+
+
 def _digests(name: str) -> set[str]:
     """The digests that a fingerprint may have of a file: with the wording of messages, or without."""
     if not name.endswith(".py"):
         return {of_own_code.digest_of_text_file(_file_of(name))}
-    module = name.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
-    code = imports.analyse(module, _file_of(name))
+    code = imports.analyse(_module_of(name), _file_of(name))
     return {code.digest, code.without_wording}

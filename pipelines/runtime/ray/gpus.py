@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -11,6 +10,7 @@ from contextlib import contextmanager
 import ray
 from ray.util.placement_group import placement_group, placement_group_table, remove_placement_group
 
+from pipelines.runtime.resources import no_gpu_here
 from pipelines.runtime.resources import wanted_gpus as wanted
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
@@ -67,7 +67,7 @@ def wait_for(count: int) -> None:
         return
     if any(LOCAL in node.get("Labels", {}) for node in ray.nodes()):
         if not present():
-            raise _none_here()
+            raise no_gpu_here()
     else:
         _wait(count, settings.GPU_WAIT.get())
     if (joined := present()) < count:
@@ -122,34 +122,6 @@ def reserve_gpus(count: int, cpus: int = 0) -> Iterator[Callable[[], int]]:
             remove_placement_group(group)
 
 
-def device_here() -> str:
-    """Return the device on which this process runs networks: `cuda` or `cpu`.
-
-    Raises:
-        VSRError: Ray assigned a GPU to this process or `VSR_GPUS` requests one, but PyTorch cannot
-            use any.
-    """
-    assigned = ray.is_initialized() and bool(ray.get_gpu_ids())
-    if not assigned and wanted() == 0:
-        return "cpu"
-    if assigned and (fault := cuda.fault()):
-        raise VSRError(
-            f"the GPU of the node {socket.gethostname()} cannot be used, because {fault}; or set "
-            "VSR_GPUS=0 to use the CPU."
-        )
-    if cuda.usable():
-        return "cuda"
-    if assigned:
-        raise VSRError(
-            f"the node {socket.gethostname()} declares a GPU to Ray, but PyTorch finds none there: "
-            "run `vsr doctor` on it and check that its container is started with the GPUs, or set "
-            "VSR_GPUS=0 to use the CPU."
-        )
-    if wanted():
-        raise _none_here()
-    return "cpu"
-
-
 def cores_beside_gpu() -> int:
     """How many cores this GPU worker may use; 0 if it has no GPU.
 
@@ -161,12 +133,3 @@ def cores_beside_gpu() -> int:
         return 0
     (node,) = (node for node in ray.nodes() if node["NodeID"] == context.get_node_id())
     return int(node["Resources"]["CPU"] * share / node["Resources"]["GPU"])
-
-
-def _none_here() -> VSRError:
-    if fault := cuda.fault():
-        return VSRError(f"VSR_GPUS is {wanted()}, but the GPU cannot be used, because {fault}.")
-    return VSRError(
-        f"VSR_GPUS is {wanted()}, but this machine has no GPU: set RAY_ADDRESS to a cluster that "
-        "has one, or VSR_GPUS=0 to use the CPU."
-    )

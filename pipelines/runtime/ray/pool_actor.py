@@ -13,7 +13,8 @@ from pathlib import Path
 import ray
 
 from pipelines.runtime.ray.driver import Driver
-from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here
+from pipelines.runtime.ray.gpus import cores_beside_gpu
+from pipelines.runtime.resources import device_here
 from pipelines.runtime.workers import Worker
 from pipelines.support.console.progress import listening
 from pipelines.support.disk.atomic import write

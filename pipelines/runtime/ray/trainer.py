@@ -51,7 +51,7 @@ from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.ray.sizing import Workers, workers_for
 from pipelines.runtime.ray.stalls import StallWatch
 from pipelines.runtime.ray.training_log import DriverTracker, append_line, tail_log
-from pipelines.runtime.resources import cores, may_use_gpu
+from pipelines.runtime.resources import cores, device_here, may_use_gpu
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 from pipelines.support import settings
@@ -104,9 +104,9 @@ def _check_gpu() -> None:
     Otherwise the workers would fail repeatedly while Ray connects them.
 
     Raises:
-        VSRError: see `gpus.device_here`.
+        VSRError: see `device_here`.
     """
-    check = ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(gpus.device_here)
+    check = ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(device_here)
     worker_calls.wait_for(check.remote(), "a free GPU")
 
 

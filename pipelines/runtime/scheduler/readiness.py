@@ -21,6 +21,7 @@ from pipelines.params import Params
 from pipelines.params.methods import PIPELINE
 from pipelines.params.own_code import entries_in
 from pipelines.priors import assignment
+from pipelines.runtime.resources import device_here
 from pipelines.runtime.scheduler import traits
 from pipelines.runtime.storage import integrity
 from pipelines.support.console import logs
@@ -114,7 +115,6 @@ def _try_own_code(loaded: Params, group: str, name: str) -> None:
 
 def _check_own_prior(loaded: Params, name: str) -> None:
     from pipelines.priors import own_prior
-    from pipelines.runtime.ray.gpus import device_here
 
     with fresh.comparing():
         own_prior.check(loaded, name, device_here())

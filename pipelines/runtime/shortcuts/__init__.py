@@ -12,6 +12,7 @@ The others save time and change no result; `VSR_SHORTCUTS=0` switches them off. 
 
 - `fork_server.py` starts stages and Ray's workers by forking a process that has already imported
   the libraries. `fork_client.py` asks it for such a process.
+  `warm_up.py` adds the imports and caches that the stages of one workspace share.
 - `local_ray.py` and `ray_train.py` start Ray and Ray Train without the services that go unused.
 - `dvc_command.py` reads and writes only one stage's entry of dvc.lock, `dvc_params.py` parses each
   params file only once, and `dvc_stage.py` reads a stage without waiting for DVC's lock.

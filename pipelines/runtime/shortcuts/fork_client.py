@@ -35,11 +35,7 @@ def request_process(arguments: list[str]) -> socket.socket | None:
         {"arguments": arguments, "environment": dict(os.environ), "folder": os.getcwd()}
     ).encode()
     try:
-        # The id is unique only within one cluster. A stage of a submitted job inherits one.
-        job = "" if arguments[:1] == ["-m"] else os.environ.get("RAY_JOB_ID", "")
-        server = connect(
-            os.environ["VSR_FORK_SERVER"], job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
-        )
+        server = connect(os.environ["VSR_FORK_SERVER"], server_for(arguments))
         server.sendall(request[socket.send_fds(server, [request], [0, 1, 2]) :])
         server.shutdown(socket.SHUT_WR)
     except KeyError, OSError:
@@ -47,22 +43,37 @@ def request_process(arguments: list[str]) -> socket.socket | None:
     return server
 
 
-def connect(address: str, job: str) -> socket.socket:
-    """Connect to the fork server of a Ray job, or to the main server if `job` is empty (stages).
+def server_for(arguments: list[str]) -> str:
+    """Name the server of a stage's workspace or of a worker's Ray job; empty for the main one."""
+    if arguments[:1] != ["-m"]:
+        job = os.environ.get("RAY_JOB_ID", "")  # it is unique only within one cluster
+        return job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
+    if not "".join(arguments[1:2]).startswith("stages."):
+        return ""
+    import hashlib
 
-    If the job has no server yet, the main server is asked to start one.
+    # These decide where the project's modules are imported from.
+    place = os.getcwd(), *map(os.environ.get, ("FORKED_WITH_SAFE_PATH", "PYTHONSAFEPATH"))
+    return "-in-" + hashlib.blake2b(ascii(place).encode(), digest_size=8).hexdigest()
+
+
+def connect(address: str, name: str) -> socket.socket:
+    """Connect to the fork server of a name that `server_for` gives.
+
+    If that is not running, the main server is asked to start it.
     """
     server = socket.socket(socket.AF_UNIX)
     try:
-        server.connect(address + job)
+        server.connect(address + name)
     except OSError:
-        if not job:
+        if not name:
             raise
+        request = {"server": name, "environment": dict(os.environ), "folder": os.getcwd()}
         with connect(address, "") as main_server:
-            main_server.sendall(json.dumps({"job": job, "environment": dict(os.environ)}).encode())
+            main_server.sendall(json.dumps(request).encode())
             main_server.shutdown(socket.SHUT_WR)
             main_server.recv(1)  # until it is closed
-        server.connect(address + job)
+        server.connect(address + name)
     return server
 
 

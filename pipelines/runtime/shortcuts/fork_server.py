@@ -1,17 +1,21 @@
 """Starts Ray workers and stages quickly, by forking a process that has imported the libraries.
 
 Run as a program, this file is the server: it imports `WORKER_MODULES`, then forks a child for each
-request, which becomes the requested program. It imports no module of this project, so each child
-runs the current code. Ray reads settings and the job's id from the environment at import, so there
-is a second server for each job, forked from the first, that has imported Ray and forks the job's
-workers. `fork_client.py` sends the requests, in place of Ray's script for workers and of `python -m
-MODULE`.
+request, which becomes the requested program. `fork_client.py` sends the requests, in place of Ray's
+script for workers and of `python -m MODULE`. This main server imports no module of this project.
+It forks two kinds of further servers on demand:
+
+- Ray reads settings and the job's id from the environment at import. So each job has a server that
+  has imported Ray, and forks the job's workers.
+- Each workspace has a server that has run `warm_up.py` there, and forks its stages. It ends when a
+  module that it has imported is edited, so each stage runs the current code.
 """
 
 from __future__ import annotations
 
 import atexit
 import gc
+import glob
 import importlib
 import json
 import os
@@ -25,9 +29,10 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import warnings
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
@@ -87,6 +92,8 @@ STAGE_MODULES = (
     "scmrepo.git",
     "scipy.special",
     "tabulate",
+    "llvmlite.binding",
+    "aiohttp.web",
 )
 """Slow modules that stages and DVC need, preloaded at the latest when the first stage starts."""
 
@@ -103,7 +110,10 @@ OCCASIONAL_MODULES = (
 """Slow modules that only some studies need. They are preloaded once a stage has imported them."""
 
 JOB_IDLE_SECONDS = 60.0
-"""Time without requests after which the server of a job ends."""
+"""Time without requests after which the server of a job or of a workspace ends."""
+
+_WORKSPACE = "-in-"
+"""Begins the names that `fork_client.py` gives to the servers of workspaces."""
 
 _ALWAYS_RUN = "*stages.preflight.code*|*stages.preflight.source*"
 """A shell pattern for the commands of the stages that need none of these modules."""
@@ -201,11 +211,13 @@ def serve(
     listener: socket.socket,
     modules: Iterable[str] = WORKER_MODULES,
     idle: float | None = None,
+    is_outdated: Callable[[], bool] = lambda: False,
 ) -> None:
     """Fork a child for each request. Returns only in a child, which then runs the program.
 
     The server exits after `idle` seconds without a request, or when its standard input is closed,
-    which happens however the parent process ends.
+    which happens however the parent process ends. It also exits if it `is_outdated` at a request,
+    whose client then starts its program in the usual way.
     """
     _preload(modules)
     while True:
@@ -217,19 +229,33 @@ def serve(
             Path(address).unlink(missing_ok=True)
             if not select.select([listener], [], [], 0)[0]:  # no client connected before the unlink
                 os._exit(0)
+        if is_outdated():
+            Path(address).unlink(missing_ok=True)
+            os._exit(0)
         connection, _ = listener.accept()
         request, files = _receive(connection)
         program = json.loads(request or "null")
         if program and "modules" in program:
-            _preload(program["modules"])
-        elif program and "job" in program:
-            job_address = address + program["job"]
-            if not os.path.exists(job_address):  # else another worker was first
-                with _listen(job_address) as workers:
+            if not sys.modules.keys() >= set(program["modules"]):
+                # The next stage gets a new server, which inherits these modules.
+                for name in glob.glob(f"{glob.escape(address)}{_WORKSPACE}*"):
+                    Path(name).unlink(missing_ok=True)
+                _preload(program["modules"])
+        elif program and "server" in program:
+            is_workspace = program["server"].startswith(_WORKSPACE)
+            if is_workspace and STAGE_MODULES[0] not in sys.modules:
+                _preload(STAGE_MODULES)
+            own_address = address + program["server"]
+            if not os.path.exists(own_address):  # else another client was first
+                with _listen(own_address) as clients:
                     if os.fork() == 0:
                         listener.close()
                         connection.close()
-                        return _serve_job(job_address, workers, program["environment"])
+                        os.environ.clear()
+                        os.environ.update(program["environment"])
+                        if is_workspace:
+                            return _serve_workspace(own_address, clients, program["folder"])
+                        return _serve_job(own_address, clients)
         elif program:
             if program["arguments"][0] == "-m" and STAGE_MODULES[0] not in sys.modules:
                 _preload(STAGE_MODULES)
@@ -258,14 +284,39 @@ def serve(
     sys.argv = program["arguments"]
 
 
-def _serve_job(address: str, listener: socket.socket, environment: dict[str, str]) -> None:
+def _serve_workspace(address: str, listener: socket.socket, folder: str) -> None:
+    """Warm up in a workspace, then fork its stages; see `serve`."""
+    os.chdir(folder)
+    inherited = set(os.environ)
+    began = time.time() - 0.1  # the clock of the files' times lags a little
+    search_path = sys.path.copy()
+    sys.path[:0] = [] if _is_safe_path() else [folder]
+    gc.disable()
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # see `_preload`
+    try:
+        from pipelines.runtime.shortcuts import warm_up
+    except Exception:  # its clients start in the usual way, and report the error
+        Path(address).unlink(missing_ok=True)
+        os._exit(0)
+    with suppress(Exception):  # the stage meets the same error, and reports it
+        warm_up.prepare()
+    sys.path[:] = search_path
+    defaults = {name: value for name, value in os.environ.items() if name not in inherited}
+    serve(address, listener, [], JOB_IDLE_SECONDS, warm_up.watch_edits(began))
+    os.environ.update(defaults | os.environ)  # the imports set these, and do not run again
+
+
+def _is_safe_path() -> bool:
+    """Whether the requested program must not import from its working directory."""
+    return bool(os.environ.get(_SAFE_PATH) or os.environ.get("PYTHONSAFEPATH"))
+
+
+def _serve_job(address: str, listener: socket.socket) -> None:
     """Import Ray with a job's environment, then fork that job's workers; see `serve`."""
-    os.environ.clear()
-    os.environ.update(environment)
     # Ray Train has several processes besides its workers.
-    training = any(name.startswith("RAY_TRAIN_") for name in environment)
+    training = any(name.startswith("RAY_TRAIN_") for name in os.environ)
     with _without_random_ids():
-        _preload(["ray.train.torch" if training else "ray"])
+        _preload(["ray.train.torch" if training else "ray", "ray.dag"])  # Ray's exit needs `dag`
     serve(address, listener, [], JOB_IDLE_SECONDS)
 
 
@@ -382,8 +433,8 @@ def _run() -> None:
     """Run the module or script that `sys.argv` names, as `__main__`."""
     if sys.argv[0] == "-m":
         _mask_signals(signal.SIG_UNBLOCK)
-        is_safe = os.environ.pop(_SAFE_PATH, None) or os.environ.get("PYTHONSAFEPATH")
-        sys.path[:0] = [] if is_safe else [os.getcwd()]
+        sys.path[:0] = [] if _is_safe_path() else [os.getcwd()]
+        os.environ.pop(_SAFE_PATH, None)
         name = sys.argv.pop(1)
         with suppress(OSError):  # /proc can be read-only
             Path("/proc/self/comm").write_text(name.rpartition(".")[2])  # for `ps` and `top`

@@ -5,6 +5,7 @@ this project.
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -174,7 +175,7 @@ def test_the_server_of_a_job_ends_when_it_is_idle() -> None:
         "import os, sys\n"
         "from pipelines.runtime.shortcuts import fork_server\n"
         "fork_server.JOB_IDLE_SECONDS = 0.1\n"
-        "fork_server._serve_job(sys.argv[1], fork_server._listen(sys.argv[1]), dict(os.environ))\n"
+        "fork_server._serve_job(sys.argv[1], fork_server._listen(sys.argv[1]))\n"
     )
     with tempfile.TemporaryDirectory(dir="/tmp") as folder:  # a socket's path must be short
         with subprocess.Popen(
@@ -413,3 +414,41 @@ def test_a_plain_dvc_repro_forks_only_our_heavy_stages(tmp_path: Path) -> None:
         .split()
     )
     assert said == [*map(str, forked.values())] and not Path(python).exists()
+
+
+REPORTING_STAGE = """
+import os, sys
+was_imported = "pipelines.support.psnr" in sys.modules
+from pipelines import params
+from pipelines.runtime.tracking import connection
+from pipelines.support import psnr
+print(was_imported, psnr.PSNR_CAP, params.ROOT.name, os.environ["MLFLOW_HTTP_REQUEST_TIMEOUT"])
+"""
+
+
+@pytest.mark.slow
+def test_stages_share_imports_but_run_the_current_code_of_their_own_folder(tmp_path, monkeypatch):
+    for folder in tmp_path / "one", tmp_path / "other":
+        for name in "pipelines", "models", "stages", "recipes":
+            shutil.copytree(ROOT / name, folder / name)
+        for name in "dvc.yaml", "params.yaml":
+            shutil.copy(ROOT / name, folder)
+        (folder / "stages/reporting.py").write_text(REPORTING_STAGE)
+    time.sleep(0.2)  # or the copies would count as edited during the import
+    monkeypatch.delenv(ADDRESS, raising=False)
+    monkeypatch.delenv("MLFLOW_HTTP_REQUEST_TIMEOUT", raising=False)
+
+    def stage(folder, **variables):
+        command = [forked_python(), "-m", "stages.reporting"]
+        return subprocess.check_output(
+            command, cwd=tmp_path / folder, env=os.environ | variables, text=True
+        ).strip()
+
+    with forked_workers():
+        assert stage("one") == "True 100.0 one 30"
+        assert stage("one", MLFLOW_HTTP_REQUEST_TIMEOUT="7") == "True 100.0 one 7"
+        edited = tmp_path / "one/pipelines/support/psnr.py"
+        edited.write_text(edited.read_text().replace("PSNR_CAP = 100.0", "PSNR_CAP = 99.0"))
+        assert stage("one") == "False 99.0 one 30"
+        assert stage("other") == "True 100.0 other 30"
+        assert stage("one") == "True 99.0 one 30"

@@ -27,6 +27,7 @@ from pipelines.restoring import devices
 from pipelines.runtime import doctor, placement
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, priority, sizing, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
+from pipelines.runtime.resources import device_here
 from pipelines.runtime.scheduler import repro
 from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.support.console.progress import Progress
@@ -270,7 +271,7 @@ def test_a_pool_asks_for_the_gpus_that_are_wanted(monkeypatch: pytest.MonkeyPatc
 def test_the_cpu_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
     listed(monkeypatch, {"CPU": 8, "GPU": 2})
     monkeypatch.setenv("VSR_GPUS", "0")
-    assert cluster.gpu_share() == 0 and gpus.device_here() == "cpu"
+    assert cluster.gpu_share() == 0 and device_here() == "cpu"
     assert trainer.Workers.from_environment(8) == trainer.Workers(1, 8, False)
     monkeypatch.setenv("VSR_GPUS", "all")
     with pytest.raises(VSRError, match="^VSR_GPUS is 'all': set it to a whole number of GPUs"):
@@ -373,7 +374,7 @@ def test_a_gpu_that_pytorch_cannot_use_means_the_cpu(machine, reason, monkeypatc
         for name, answer in {**answers, "get_device_capability": (7, 0)}.items():
             monkeypatch.setattr(torch.cuda, name, lambda *_, answer=answer: answer)
     assert not trainer.Workers.from_environment(4).gpu and cluster.gpu_share() == 0
-    assert gpus.device_here() == devices.choose(None) == "cpu"
+    assert device_here() == devices.choose(None) == "cpu"
     said = capsys.readouterr().err
     assert len(said.splitlines()) == bool(reason) and reason in said
     monkeypatch.setenv("VSR_GPUS", "1")

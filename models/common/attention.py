@@ -14,6 +14,9 @@ from models.native.routine import in_float32
 MAX_SEQUENCES = 2**16 - 1
 """CUDA's kernels take no more sequences at once. Temporal attention has one for every pixel."""
 
+NARROW_HEAD = 8
+"""PyTorch's kernel fills no vector of a CPU with heads of up to so many channels."""
+
 CACHED = 2**18
 """Values of an intermediate tensor that stay in a CPU's cache."""
 
@@ -34,6 +37,8 @@ def attention(query: Tensor, key: Tensor, value: Tensor, bias: Tensor | None = N
     together = MAX_SEQUENCES
     if on_cpu and bias is not None:
         attend, together = _by_transposes, max(1, CACHED // bias.numel())
+    elif has_few_keys and bias is None and _is_narrow(query):
+        attend, together = _across_sequences, max(1, CACHED // (query[0].numel() * key.shape[2]))
     if len(query) <= together:
         return attend(query, key, value, bias)
     parts = (each.split(together) for each in (query, key, value))
@@ -45,6 +50,21 @@ def _by_transposes(query: Tensor, key: Tensor, value: Tensor, bias: Tensor) -> T
     query, key, value = (each.mT.contiguous() for each in (query, key, value))
     logits = (query * query.shape[-2] ** -0.5).mT @ key
     return (value @ logits.add_(bias).softmax(-1).mT).mT
+
+
+def _is_narrow(query: Tensor) -> bool:
+    """Whether `_across_sequences` is the faster way. Exported graphs keep the one operator."""
+    is_recorded = torch.compiler.is_compiling() or torch.jit.is_tracing()
+    in_full_precision = query.dtype == torch.float32 and not torch.is_autocast_enabled("cpu")
+    fits = query.dim() == 4 and query.shape[-1] <= NARROW_HEAD
+    return query.is_cpu and in_full_precision and fits and not is_recorded
+
+
+def _across_sequences(query: Tensor, key: Tensor, value: Tensor, bias: None) -> Tensor:
+    """Attention of (N, heads, tokens, D) by elementwise operators, whose vectors run along N."""
+    query, key, value = (each.permute(2, 3, 1, 0).contiguous() for each in (query, key, value))
+    logits = (query[:, None] * query.shape[1] ** -0.5 * key).sum(2, keepdim=True)
+    return (logits.softmax(1) * value).sum(1).permute(3, 2, 0, 1)
 
 
 def _to_few_keys(query: Tensor, key: Tensor, value: Tensor) -> Tensor:

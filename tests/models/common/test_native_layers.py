@@ -1,6 +1,7 @@
 """Attention and the channels-last layers against PyTorch's operators in float64."""
 
 import copy
+from contextlib import nullcontext
 
 import pytest
 import torch
@@ -10,7 +11,7 @@ from torch.nn import functional as F
 from models.common import attention, deform
 from models.diffusion.sdatc.prompts import ChannelNorm
 from models.diffusion.tiling import tiled
-from models.native.routine import supported
+from models.native.routine import disabled, supported
 from tests.models.common.test_native import assert_close, native, with_gradients
 
 pytestmark = pytest.mark.skipif(not supported(), reason="needs a processor with AVX2")
@@ -26,10 +27,13 @@ def seeded():
     [(8, 2, 5, 5), (3, 1, 2, 8), (3, 4, 7, 1), (2, 16, 5, 5), (1, 64, 9, 3), (2, 6, 9, 9)]
     + [(3, 3, 2, 2), (2, 12, 5, 5), (2, 17, 5, 5)],
 )
-def test_attention_is_pytorchs(heads, head, queries, keys):
+@pytest.mark.parametrize("engine", [nullcontext, disabled])
+def test_attention_is_pytorchs(heads, head, queries, keys, engine, monkeypatch):
+    monkeypatch.setattr(attention, "CACHED", 1200)
     inputs = [3 * torch.randn(4, heads, count, head) for count in (queries, keys, keys)]
     exact = with_gradients(F.scaled_dot_product_attention, *(each.double() for each in inputs))
-    found = with_gradients(attention.attention, *inputs)
+    with engine():
+        found = with_gradients(attention.attention, *inputs)
     for ours, theirs in zip(found, exact, strict=True):
         torch.testing.assert_close(ours.double(), theirs, rtol=1e-4, atol=1e-4)
 

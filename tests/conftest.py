@@ -22,7 +22,7 @@ from pipelines.clips.store import Store
 from pipelines.runtime.processes import descendants
 from pipelines.support.console import logs
 from pipelines.support.disk import files
-from pipelines.support.machine.cpu import prepare_process
+from pipelines.support.machine.cpu import freeze_objects, prepare_process
 from tests.support import moving
 
 if TYPE_CHECKING:  # importing torch takes seconds
@@ -35,9 +35,6 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 os.environ["PYTHONPATH"] = os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])
 os.environ["DVC_NO_ANALYTICS"] = (
     "1"  # each command in a repository of a test would start a process that reports it
-)
-os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = (
-    "0.5"  # trainings of a second would wait two for their end
 )
 # Ray's dashboard asks the metadata services of clouds where it runs, even without usage statistics.
 # A closed port as the proxy keeps these requests on this machine.
@@ -97,7 +94,7 @@ def pytest_collectstart() -> None:
 def pytest_collection_finish() -> None:
     """Leave out what was imported from every garbage collection to come."""
     gc.collect()
-    gc.freeze()
+    freeze_objects()
     gc.enable()
 
 

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from pipelines.support.machine.cpu import prepare_process
+from pipelines.support.machine.cpu import importing_torch, prepare_process
 
 Source = Annotated[
     Path,
@@ -64,7 +64,8 @@ def degrade(
     The output is PNG frames, or a video if DST is named like one (.mkv is lossless, .mp4 is not).
     """
     prepare_process()
-    from pipelines.tools.footage.degrade_command import degrade_files, preview_file
+    with importing_torch():
+        from pipelines.tools.footage.degrade_command import degrade_files, preview_file
 
     (preview_file if preview else degrade_files)(
         source, destination, recipe, exclude=exclude, raw=raw, keep_fields=keep_fields

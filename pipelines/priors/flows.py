@@ -75,7 +75,9 @@ class Flows(PriorWorker):
         """
         enlarge = self._model.enlarge
         x = frames.permute(0, 3, 1, 2).float().contiguous()
-        forward, backward = self._estimator(imresize(x, enlarge) if enlarge > 1 else x)
+        if enlarge == 1:
+            return self._estimator(x)
+        forward, backward = self._estimator(imresize(x, enlarge))
         return F.avg_pool2d(forward, enlarge) / enlarge, F.avg_pool2d(backward, enlarge) / enlarge
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:

@@ -107,7 +107,6 @@ class Project:
         }
         self.environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         self.environment |= {"PYTHONPATH": str(root), "VSR_OFFLINE": "1"}
-        self.environment["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = "0.5"  # as in conftest.py
 
     def share_forks(self) -> Project:
         """Start stages from the tests' one fork server, which saves each command its imports."""

@@ -194,6 +194,8 @@ def _prepare_cluster(workers: Workers) -> None:
     os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "60")
     if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
         os.environ.setdefault("RAY_TRAIN_ENABLE_PREEMPTION_WATCHER", "0")
+    # Ray would notice the end of a training only every two seconds.
+    os.environ.setdefault("RAY_TRAIN_HEALTH_CHECK_INTERVAL_S", "0.5")
 
 
 def _train_on_cluster(

@@ -3,8 +3,8 @@
     python -m benchmarks.pipeline.commands [VIDEO] [--seconds 10 60]
 
 ffmpeg computes its `psnr` and `ssim` in one pass, and scales by its bicubic into FFV1. It converts
-nothing to RGB. The times include the start and all child processes. The video is looped; without
-one, it is ffmpeg's test pattern with noise.
+nothing to RGB. Both have one core, and the times include the start and all child processes. The
+video is looped; without one, it is ffmpeg's test pattern with noise.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from pathlib import Path
 
 from benchmarks.pipeline.file_to_file import cost
 from benchmarks.support.footage import ffmpeg
+from benchmarks.workers import limit_cores
 
 FPS, LOOP_SECONDS = 30, 2
 VSR = [sys.executable, "-m", "pipelines.cli"]
@@ -26,7 +27,7 @@ VSR = [sys.executable, "-m", "pipelines.cli"]
 def main(video: Path | None = None, lengths: Sequence[int] = (10, 60)) -> dict[str, float]:
     """Print the seconds, and return ours relative to ffmpeg's."""
     ratios = {}
-    with tempfile.TemporaryDirectory() as name:
+    with tempfile.TemporaryDirectory() as name, limit_cores(1):
         folder = Path(name)
         loops = [_loop(video, folder / f"crf{crf}.mp4", crf) for crf in (23, 28)]
         for seconds in lengths:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from benchmarks.wide import interfaces, study
+from benchmarks.wide import extras, interfaces, services, study
 from benchmarks.wide.floors import Timed
 from benchmarks.workers import limit_cores
 from models.common.threads import limit_threads
@@ -34,6 +34,10 @@ def main() -> dict[str, float]:
 def _measure(factor: int) -> dict[str, Timed]:
     """Time everything on an input that is `factor` times the small one."""
     with tempfile.TemporaryDirectory() as folder:
-        root = Path(folder)
-        stages = study.stages(root, factor)
-        return stages | interfaces.commands(root, factor) | interfaces.functions(root)
+        root = Path(folder, "study")
+        root.mkdir()
+        times = study.stages(root, factor)
+        denoising = study.gmacs_per_frame(root)["all_sdatc"]
+        times |= extras.stages(Path(folder, "extras"), factor, denoising)
+        times |= interfaces.commands(root, factor) | services.commands(root)
+        return times | interfaces.functions(root)

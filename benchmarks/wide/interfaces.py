@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
+from zipfile import ZipFile
+
+import numpy as np
 
 from benchmarks.pipeline import workspace
 from benchmarks.support.footage import write_pan
 from benchmarks.wide import floors, study
 from benchmarks.wide.floors import Floor, Timed
 from pipelines import api
+from pipelines.clips.video.images import encode_png
+from tests.pipelines.tools.basicsr.miniature import write_fork
 
 FRAMES = 20
 NETWORK = "lite_clean"
+TUNED_MINUTES = 0.1
 TRUTH, LR, RESTORED = "truth.mp4", "lr.mkv", "restored.mp4"
 
 
@@ -21,9 +28,12 @@ def commands(root: Path, factor: int) -> dict[str, Timed]:
     write_pan(root / TRUTH, FRAMES * factor, study.SIZE, seed=1000)
     decoding = floors.decoder([root / TRUTH])
     results = floors.disk(root / "results")
+    restoring = _restoring(root, FRAMES * factor)
+    archives = _write_archive(root.parent / "archives", factor)
+    write_fork(root.parent / "fork")
     lines: dict[str, Floor | None] = {
         f"degrade {TRUTH} {LR} --recipe bi_x4": decoding,
-        f"restore {LR} {RESTORED} --weights {NETWORK}": _restoring(root, FRAMES * factor),
+        f"restore {LR} {RESTORED} --weights {NETWORK}": restoring,
         f"score {RESTORED} {TRUTH}": floors.decoder([root / TRUTH] * 2),
         f"diagnose {TRUTH}": decoding,
         f"pick {LR}": decoding,
@@ -33,6 +43,12 @@ def commands(root: Path, factor: int) -> dict[str, Timed]:
         f"compare bicubic {study.TRAINED[0]}": results,
         "viewers all": results,
         "export data/hr/own exported": floors.disk(root / "data" / "hr"),
+        f"tune {LR} ../tuned --minutes {TUNED_MINUTES * factor}": Floor(
+            "the training that is asked for", 60 * TUNED_MINUTES * factor
+        ),
+        f"fetch udm10 --to {archives}": floors.disk(archives),
+        "debug degrade@own-bi_x4": floors.disk(root / "data" / "hr", root / "data" / "lr"),
+        "import ../fork/options/train_Tiny.yml --dry": None,
         "migrate": None,
         "clean": None,
         "sources": None,
@@ -46,7 +62,7 @@ def commands(root: Path, factor: int) -> dict[str, Timed]:
     times = {}
     for line, floor in lines.items():
         words = line.split()
-        times[f"`vsr {words[0]}`"] = Timed(_command_seconds(root, words), floor)
+        times[f"`vsr {words[0]}`"] = Timed(command_seconds(root, words), floor)
     return times
 
 
@@ -83,11 +99,25 @@ def functions(root: Path) -> dict[str, Timed]:
     }
 
 
+def _write_archive(folder: Path, factor: int) -> Path:
+    """Write an archive shaped like UDM10's into a new folder. Its bytes grow with `factor`."""
+    frame = np.zeros((720, 1272, 3), np.uint8)
+    noise = frame[: 10 * factor]
+    noise[:] = np.random.default_rng(0).integers(0, 256, noise.shape)
+    image = encode_png(frame)
+    folder.mkdir()
+    with ZipFile(folder / "udm10.zip", "w") as archive:
+        for clip, index in product(range(10), range(32)):
+            archive.writestr(f"udm10/{clip}/truth/{index:03d}.png", image)
+    return folder
+
+
 def _restoring(root: Path, frames: int) -> Floor:
     return floors.arithmetic(frames * study.gmacs_per_frame(root)[NETWORK])
 
 
-def _command_seconds(root: Path, words: list[str]) -> float:
+def command_seconds(root: Path, words: list[str]) -> float:
+    """The time of a command of `vsr` in a workspace, with its start."""
     return floors.seconds(
         lambda: workspace.finish(root, workspace.start(root, ["pipelines.cli", *words]))
     )

@@ -15,6 +15,7 @@ from benchmarks.wide import floors
 from benchmarks.wide.floors import Floor, Timed
 from models.common import dis
 from pipelines import api
+from pipelines.restoring import measure
 from pipelines.workspace import creation
 
 SIZE, LR_SIZE = (256, 384), (64, 96)
@@ -56,12 +57,18 @@ def stages(root: Path, factor: int) -> dict[str, Timed]:
         clip_length=CLIP_LENGTH,
     )
     creation.create(root, text)
-    workspace.finish(root, workspace.start(root, ["pipelines.cli", "repro", "--jobs", "1"]))
+    times, least = run(root), _floors(root, factor)
+    return {f"stage `{kind}`": Timed(seconds, least.get(kind)) for kind, seconds in times.items()}
+
+
+def run(root: Path, *targets: str) -> dict[str, float]:
+    """Run a workspace's stages one at a time, and return the seconds of each kind."""
+    command = ["pipelines.cli", "repro", "--jobs", "1", *targets]
+    workspace.finish(root, workspace.start(root, command))
     times = defaultdict[str, float](float)
     for stage, seconds in workspace.times(root).items():
         times[stage.partition("@")[0]] += seconds
-    least = _floors(root, factor)
-    return {f"stage `{kind}`": Timed(seconds, least.get(kind)) for kind, seconds in times.items()}
+    return times
 
 
 def gmacs_per_frame(root: Path) -> dict[str, float]:
@@ -88,6 +95,7 @@ def _floors(root: Path, factor: int) -> dict[str, Floor]:
         "flows": Floor("OpenCV's flow", searching * VIDEOS * factor),
         "train": floors.arithmetic(training),
         "restore": floors.arithmetic(TESTED * factor * FRAMES * sum(gmacs.values())),
+        "measure": floors.arithmetic(measure.FRAMES["cpu"] * sum(gmacs.values())),
         "score": floors.disk(data / "hr", root / "results"),
         "report": floors.disk(root / "results", root / "report"),
     }

@@ -3,9 +3,9 @@ small BasicVSR.
 
 The work is that of a warm process on one thread: reading, restoring and storing the frames, or
 reading and scoring them. All else is overhead: imports, checks of params and code, pictures and
-MLflow. Under `vsr repro` it includes DVC. Under `dvc repro` it is that of the stage's command, to
-which DVC adds its own time. The stages run one at a time and may use a second core. Each is
-compared with the work of the same round, since the speed of a shared machine drifts.
+MLflow. Under `vsr repro` it includes DVC. Under `python -m` the stage is not forked, as with
+`VSR_SHORTCUTS=0`, and DVC is left out. The stages run one at a time and may use a second core. Each
+is compared with the work of the same round, since the speed of a shared machine drifts.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def main() -> dict[str, float]:
     for kind in KINDS:
         times = [each[kind] for each in rounds]
         line = f"  {kind:<8} work {median(each['work'] for each in times):4.1f} s"
-        for name in ("vsr repro", "dvc repro"):
+        for name in ("vsr repro", "python -m"):
             beyond = [each[name] - each["work"] for each in times]
             line += f"   {name} {median(beyond):+4.1f} s ({min(beyond):+.1f} to {max(beyond):+.1f})"
             ratios[f"{kind}, {name}"] = median(each[name] / each["work"] for each in times)
@@ -61,7 +61,7 @@ def _round(root: Path, works: Mapping[str, Callable[[], object]]) -> dict[str, d
                 "vsr repro": forked[workspace.stage(kind)]
             }
     for kind in KINDS:
-        seconds[kind] |= best({"dvc repro": partial(_plain, root, kind)}, 1)
+        seconds[kind] |= best({"python -m": partial(_plain, root, kind)}, 1)
     return seconds
 
 

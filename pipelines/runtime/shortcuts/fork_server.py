@@ -34,9 +34,10 @@ import warnings
 import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
-from typing import NoReturn
+from typing import Any, NoReturn
 
 ADDRESS = "VSR_FORK_SERVER"
 """Environment variable with the path of the server's socket."""
@@ -236,26 +237,12 @@ def serve(
         request, files = _receive(connection)
         program = json.loads(request or "null")
         if program and "modules" in program:
-            if not sys.modules.keys() >= set(program["modules"]):
-                # The next stage gets a new server, which inherits these modules.
-                for name in glob.glob(f"{glob.escape(address)}{_WORKSPACE}*"):
-                    Path(name).unlink(missing_ok=True)
-                _preload(program["modules"])
+            _share(address, program["modules"])
         elif program and "server" in program:
-            is_workspace = program["server"].startswith(_WORKSPACE)
-            if is_workspace and STAGE_MODULES[0] not in sys.modules:
-                _preload(STAGE_MODULES)
-            own_address = address + program["server"]
-            if not os.path.exists(own_address):  # else another client was first
-                with _listen(own_address) as clients:
-                    if os.fork() == 0:
-                        listener.close()
-                        connection.close()
-                        os.environ.clear()
-                        os.environ.update(program["environment"])
-                        if is_workspace:
-                            return _serve_workspace(own_address, clients, program["folder"])
-                        return _serve_job(own_address, clients)
+            if serve_in_child := _fork_server(address, program):
+                listener.close()
+                connection.close()
+                return serve_in_child()
         elif program:
             if program["arguments"][0] == "-m" and STAGE_MODULES[0] not in sys.modules:
                 _preload(STAGE_MODULES)
@@ -282,6 +269,34 @@ def serve(
         # Reread Ray's settings from this environment, not that of the job's first worker.
         sys.modules["ray"]._raylet.Config.initialize("")
     sys.argv = program["arguments"]
+
+
+def _share(address: str, modules: list[str]) -> None:
+    """Import modules for all later programs. Workspaces get new servers, which inherit them."""
+    if not sys.modules.keys() >= set(modules):
+        for name in glob.glob(f"{glob.escape(address)}{_WORKSPACE}*"):
+            Path(name).unlink(missing_ok=True)
+        _preload(modules)
+
+
+def _fork_server(address: str, request: dict[str, Any]) -> Callable[[], None] | None:
+    """Fork the server of a job or workspace. Returns its main function in it, and None here."""
+    is_workspace = request["server"].startswith(_WORKSPACE)
+    if is_workspace and STAGE_MODULES[0] not in sys.modules:
+        _preload(STAGE_MODULES)
+    address += request["server"]
+    if _is_listening(address):  # another client was first
+        return None
+    Path(address).unlink(missing_ok=True)  # a killed server leaves it
+    listener = _listen(address)
+    if os.fork():
+        listener.close()
+        return None
+    os.environ.clear()
+    os.environ.update(request["environment"])
+    if is_workspace:
+        return partial(_serve_workspace, address, listener, request["folder"])
+    return partial(_serve_job, address, listener)
 
 
 def _serve_workspace(address: str, listener: socket.socket, folder: str) -> None:
@@ -343,6 +358,11 @@ def _listen(address: str) -> socket.socket:
     listener.bind(address)
     listener.listen(1024)
     return listener
+
+
+def _is_listening(address: str) -> bool:
+    with socket.socket(socket.AF_UNIX) as probe:
+        return probe.connect_ex(address) == 0
 
 
 def _preload(modules: Iterable[str]) -> None:

@@ -452,3 +452,22 @@ def test_stages_share_imports_but_run_the_current_code_of_their_own_folder(tmp_p
         assert stage("one") == "False 99.0 one 30"
         assert stage("other") == "True 100.0 other 30"
         assert stage("one") == "True 99.0 one 30"
+        of_workspaces = [each for each in servers() if each.cwd().startswith(str(tmp_path))]
+        for server in of_workspaces:
+            server.kill()
+        psutil.wait_procs(of_workspaces)
+        assert stage("one") == "True 99.0 one 30"
+
+
+@pytest.mark.slow
+def test_warming_up_leaves_nothing_that_a_fork_would_break():
+    program = """
+import os, sys, threading, psutil, torch
+torch._C._cuda_getDeviceCount = torch._C._cuda_init = lambda: os._exit(3)
+from pipelines.runtime.shortcuts import warm_up
+warm_up.prepare()
+opened = [file.path for file in psutil.Process().open_files() if file.fd > 2]
+print(threading.active_count(), opened, "ray" in sys.modules, "stages" in sys.modules)
+"""
+    said = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True)
+    assert said == "1 [] False False\n"

@@ -302,23 +302,42 @@ def _fork_server(address: str, request: dict[str, Any]) -> Callable[[], None] | 
 def _serve_workspace(address: str, listener: socket.socket, folder: str) -> None:
     """Warm up in a workspace, then fork its stages; see `serve`."""
     os.chdir(folder)
-    inherited = set(os.environ)
     began = time.time() - 0.1  # the clock of the files' times lags a little
     search_path = sys.path.copy()
     sys.path[:0] = [] if _is_safe_path() else [folder]
     gc.disable()
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # see `_preload`
-    try:
-        from pipelines.runtime.shortcuts import warm_up
-    except Exception:  # its clients start in the usual way, and report the error
-        Path(address).unlink(missing_ok=True)
-        os._exit(0)
-    with suppress(Exception):  # the stage meets the same error, and reports it
-        warm_up.prepare()
+    with _noting_defaults() as defaults:
+        try:
+            from pipelines.runtime.shortcuts import warm_up
+        except Exception:  # its clients start in the usual way, and report the error
+            Path(address).unlink(missing_ok=True)
+            os._exit(0)
+        with suppress(Exception):  # the stage meets the same error, and reports it
+            warm_up.prepare()
     sys.path[:] = search_path
-    defaults = {name: value for name, value in os.environ.items() if name not in inherited}
     serve(address, listener, [], JOB_IDLE_SECONDS, warm_up.watch_edits(began))
-    os.environ.update(defaults | os.environ)  # the imports set these, and do not run again
+    os.environ.update(defaults | os.environ)
+
+
+@contextmanager
+def _noting_defaults() -> Iterator[dict[str, str]]:
+    """Collect the defaults that imports give to environment variables, also to those that are set.
+
+    A forked stage gets its client's environment, and does not run those imports again.
+    """
+    defaults: dict[str, str] = {}
+    set_default = os.environ.setdefault
+
+    def note(name: str, value: str) -> str:
+        defaults.setdefault(name, value)
+        return set_default(name, value)
+
+    vars(os.environ)["setdefault"] = note
+    try:
+        yield defaults
+    finally:
+        del vars(os.environ)["setdefault"]
 
 
 def _is_safe_path() -> bool:

@@ -445,8 +445,8 @@ def test_stages_share_imports_but_run_the_current_code_of_their_own_folder(tmp_p
         ).strip()
 
     with forked_workers():
-        assert stage("one") == "True 100.0 one 30"
         assert stage("one", MLFLOW_HTTP_REQUEST_TIMEOUT="7") == "True 100.0 one 7"
+        assert stage("one") == "True 100.0 one 30"
         edited = tmp_path / "one/pipelines/support/psnr.py"
         edited.write_text(edited.read_text().replace("PSNR_CAP = 100.0", "PSNR_CAP = 99.0"))
         assert stage("one") == "False 99.0 one 30"

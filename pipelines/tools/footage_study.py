@@ -12,6 +12,7 @@ from string import Template
 from pipelines.clips import discovery, places
 from pipelines.params.comparisons.schema import Size
 from pipelines.params.comparisons.table import table
+from pipelines.report.analysis.statistics import FEWEST
 from pipelines.support.console.notes import counted
 from pipelines.support.errors import VSRError
 
@@ -97,7 +98,9 @@ def make(root: Path, footage: Sequence[str], size: Size = "small") -> FootageStu
     sizing = _SIZINGS[size]
     per_video = max(1, round(sizing.excerpts / count))
     validation = min(_MAX_VALIDATION, max(1, count // 10))
-    test = min(_MAX_TEST, max(1, round(count * sizing.tested)))
+    # No difference is significant on fewer videos, but most of them should be trained on.
+    fewest = FEWEST if count >= 3 * FEWEST else 1
+    test = min(_MAX_TEST, max(fewest, round(count * sizing.tested)))
     text = Template(Path(__file__).with_suffix(".yaml").read_text(encoding="utf-8")).substitute(
         kind=kind,
         source=json.dumps(source, ensure_ascii=False),  # JSON's strings are also YAML's

@@ -15,6 +15,7 @@ from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.evaluation import leaks, results
 from pipelines.runtime import tracking
+from pipelines.tools import footage_study
 from tests.support.front_door import error
 from tests.support.shots import film, shot
 
@@ -63,6 +64,16 @@ def test_unusable_footage_makes_no_workspace(folder, footage, message, vsr, tmp_
     (tmp_path / "notes/a.txt").touch()
     assert message in error(vsr("init", tmp_path / folder, "--footage", tmp_path / footage))
     assert not (tmp_path / folder).exists()
+
+
+@pytest.mark.parametrize("size", ["small", "published"])
+def test_nine_videos_or_more_give_a_test_that_can_be_significant(size, tmp_path):
+    (tmp_path / "videos").mkdir()
+    for count in range(1, 25):
+        (tmp_path / f"videos/{count}.mp4").touch()
+        study = footage_study.make(tmp_path / "study", [str(tmp_path / "videos")], size)
+        tested = int(re.search(r"test: (\d+)", study.text)[1])
+        assert (tested >= 3) == (count >= 9)
 
 
 @pytest.mark.slow

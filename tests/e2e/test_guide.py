@@ -97,6 +97,7 @@ def follow(home, environment):
 def check_what_the_pages_promise(home, said):
     study = home / "study"
     assert (study / "report/charts/footage-psnr-against-crf.svg").is_file()
+    assert (study / "report/charts/footage-gain-in-psnr-against-crf.svg").is_file()
     assert list((home / "lr").rglob("*.png")) and (home / "steps.png").is_file()
 
     parameters = ((3 + 16) * 9 + 1) * 16 + (16 * 9 + 1) * 48

@@ -11,7 +11,8 @@ import itertools
 import re
 import warnings
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Any
 
 import pandas as pd
 from markupsafe import Markup
@@ -41,7 +42,8 @@ They are safe for colour-blind readers, in a light and a dark theme.
 MARKERS = {"o": "●", "s": "■", "^": "▲", "D": "◆", "v": "▼", "*": "★", "P": "✚"}
 LINES = ("-", "--", "-.", ":")
 SMALL = 9  # font size of the labels, in points
-MOST = 12  # maximum number of labelled lines; with more, only the legend names them
+MOST = 24  # maximum number of labelled lines; with more, only the legend names them
+KEY = 22  # length of the piece of a line that stands before its label, in points
 
 
 @dataclass(frozen=True)
@@ -304,6 +306,7 @@ def robustness(
     cells: Sequence[Cell],
     styles: Sequence[Series],
     name: str,
+    as_gain: bool = False,
 ) -> Markup | None:
     """Plot a metric against the one setting in which a family of degradations differs, as SVG.
 
@@ -318,12 +321,23 @@ def robustness(
         cells: results; other pairs are ignored.
         styles: the methods' styles.
         name: a prefix that makes the ids of this chart unique.
+        as_gain: subtract bicubic's score, and leave out the degradations without one. The setting
+            changes the scores far more than the method does, so their own lines cover each other.
     """
-    means = {
-        (cell.method, cell.degradation): _mean(cell, protocol, metric)
-        for cell in cells
-        if cell.corpus == corpus
-    }
+    means: dict[tuple[str, str], float] = {}
+    of_bicubic: dict[str, float] = {}
+    for cell in cells:
+        if cell.corpus == corpus and (mean := _mean(cell, protocol, metric)) is not None:
+            means[cell.method, cell.degradation] = mean
+            if cell.network == "bicubic":
+                of_bicubic[cell.degradation] = mean
+    if as_gain:
+        metric = replace(metric, label=f"{metric.label} over bicubic")
+        means = {
+            (method, degradation): mean - of_bicubic[degradation]
+            for (method, degradation), mean in means.items()
+            if degradation in of_bicubic
+        }
     lines = []
     for series in styles:
         values = [(x, means.get((series.method, degradation))) for x, degradation in family.of]
@@ -361,29 +375,34 @@ def _of_method(method: str) -> str:
 
 
 def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> tuple[Figure, Axes]:
-    """Plot one line per method, labelled at its right end unless there are more than `MOST`."""
-    figure = Figure(figsize=(4.0, 2.4))
+    """Plot one line per method, labelled at its right end unless there are more than `MOST`.
+
+    Each label follows a piece of its line, since lines that end close together move the labels.
+    """
     labelled = len(lines) <= MOST
-    widest_label = max(_width(series.method) for _, _, series in lines)
+    widest_label = KEY + max(_width(series.method) for _, _, series in lines)
+    labels_height = 1.2 * SMALL * len(lines) / 72 if labelled else 0.0
+    figure = Figure(figsize=(4.4, max(2.4, labels_height + 0.6)))
     room_for_labels = widest_label / (72 * figure.get_figwidth()) if labelled else 0.0
-    figure.subplots_adjust(right=0.96 - room_for_labels)
+    figure.subplots_adjust(right=0.96 - room_for_labels, bottom=0.45 / figure.get_figheight())
     axes = figure.add_subplot()
+
+    def draw(x: Sequence[float], y: Sequence[float], series: Series, **options: Any) -> None:
+        look = {"color": series.colour, "marker": series.marker, "markersize": 5}
+        axes.plot(x, y, series.line, gid=_of_method(series.method), **look, **options)
+
     for x, y, series in lines:
-        (line,) = axes.plot(x, y, series.line, color=series.colour)
-        line.set(
-            marker=series.marker,
-            markersize=5,
-            markevery=max(1, len(x) // 8),
-            gid=_of_method(series.method),
-        )
+        draw(x, y, series, markevery=max(1, len(x) // 8))
     if labelled:
         height = 72 * figure.get_figheight() * axes.get_position().height
+        key = KEY / (72 * figure.get_figwidth() * axes.get_position().width)
         low, high = axes.get_ylim()
         ends = [(y[-1] - low) / (high - low) for _, y, _ in lines]
+        beside = {"transform": axes.transAxes, "clip_on": False}
         for (_, _, series), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
-            text = axes.text(
-                1.02, end, series.method, transform=axes.transAxes, va="center", size=SMALL
-            )
+            piece = [1.02 + key * share for share in (0, 0.4, 0.8)]
+            draw(piece, [end] * 3, series, markevery=[1], **beside)
+            text = axes.text(1.02 + key, end, series.method, va="center", size=SMALL, **beside)
             text.set(gid=_of_method(series.method))
     return figure, axes
 

@@ -64,6 +64,8 @@ def latex(table: Table) -> str:
                 cells += [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
             lines.append(row(*cells))
     caption = f"{escape(table.title.rstrip('.'))}."
+    if any(entry.mark == "best" for shown in table.shown for entry in shown.entries):
+        caption += " The best value is bold, and the second-best underlined."
     for caveat, mark in _MARKS.items():
         if caveat in used_caveats:
             caption += f" {mark}: {caveat}."

@@ -9,6 +9,7 @@ import shutil
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -542,11 +543,15 @@ def _robustness_charts(
                 pair = tables.Pair(corpus, degradation, test.protocols[0])
                 metrics.update(tables.shown_metrics(params, pair))
             for metric in tables.headings(metrics):
-                chart = charts.robustness(
-                    corpus, test.protocols[0], family, metric, cells, styles, f"robust-{len(drawn)}"
+                plot = partial(
+                    charts.robustness, corpus, test.protocols[0], family, metric, cells, styles
                 )
                 of = {"corpus": corpus, "metric": metric.name}
+                chart = plot(f"robust-{len(drawn)}")
                 drawn.append(Chart(corpus, f"{metric.label} against {family.label}", of, chart))
+                if metric.name == "psnr":
+                    chart = plot(f"robust-{len(drawn)}", as_gain=True)
+                    drawn.append(Chart(corpus, f"Gain in PSNR against {family.label}", of, chart))
     return _drawn(drawn)
 
 

@@ -304,6 +304,30 @@ def test_robustness_is_the_means_over_a_family(tmp_path: Path) -> None:
     )
     text = _page(chosen, root, tmp_path / "out")
     assert "PSNR against CRF" in text and "PSNR against parameters" in text
+    assert (tmp_path / "out/charts/parallax-gain-in-psnr-against-crf.svg").is_file()
+
+
+def test_gains_against_a_setting_are_over_bicubic_and_each_label_has_its_line(
+    tmp_path, monkeypatch
+):
+    crfs = ["crf15_x4", "crf25_x4", "crf35_x4"]
+    chosen = fabricated.params(crfs)
+    cells = reading.load(fabricated.results(tmp_path, degradations=crfs))
+    (family,) = families.families(chosen.recipes, chosen.tests.degradations)
+    styles = charts.series(list(METHODS), set())
+    monkeypatch.setattr(charts, "svg", lambda figure, *_: figure.axes[0])
+    axes = charts.robustness(
+        "parallax", "y", family, tables.heading("psnr"), cells, styles, "x", as_gain=True
+    )
+    psnr = {(each.method, each.degradation): each.protocols["y"].metrics["psnr"] for each in cells}
+    assert len(axes.texts) == len(METHODS)
+    for label in axes.texts:
+        method = label.get_text()
+        line, key = (each for each in axes.lines if each.get_gid() == label.get_gid())
+        gains = [psnr[method, crf] - psnr["bicubic", crf] for crf in crfs]
+        assert list(line.get_ydata()) == pytest.approx(gains)
+        assert (key.get_color(), key.get_marker()) == (line.get_color(), line.get_marker())
+        assert set(key.get_ydata()) == {label.get_position()[1]}
 
 
 # ---------------------------------------------------------------- colours

@@ -388,8 +388,8 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
     axes = figure.add_subplot()
 
     def draw(x: Sequence[float], y: Sequence[float], series: Series, **options: Any) -> None:
-        look = {"color": series.colour, "marker": series.marker, "markersize": 5}
-        axes.plot(x, y, series.line, gid=_of_method(series.method), **look, **options)
+        (line,) = axes.plot(x, y, series.line, color=series.colour, **options)
+        line.set(marker=series.marker, markersize=5, gid=_of_method(series.method))
 
     for x, y, series in lines:
         draw(x, y, series, markevery=max(1, len(x) // 8))
@@ -398,7 +398,7 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
         key = KEY / (72 * figure.get_figwidth() * axes.get_position().width)
         low, high = axes.get_ylim()
         ends = [(y[-1] - low) / (high - low) for _, y, _ in lines]
-        beside = {"transform": axes.transAxes, "clip_on": False}
+        beside: dict[str, Any] = {"transform": axes.transAxes, "clip_on": False}
         for (_, _, series), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
             piece = [1.02 + key * share for share in (0, 0.4, 0.8)]
             draw(piece, [end] * 3, series, markevery=[1], **beside)

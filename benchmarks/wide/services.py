@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -18,6 +17,7 @@ from benchmarks.wide.floors import Timed
 from benchmarks.wide.interfaces import command_seconds
 from pipelines.runtime.shortcuts.loopback import on_loopback
 from pipelines.support.patching import with_items
+from tests.support.servers import free_port
 
 _IDENTITY = ("-c", "user.name=benchmark", "-c", "user.email=benchmark@example.org")
 _NO_PROXY = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
@@ -25,7 +25,7 @@ _NO_PROXY = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhos
 
 
 def commands(root: Path) -> dict[str, Timed]:
-    """Time `vsr ui` until it prints its address, and a job that finds all its work in the remote."""
+    """Time `vsr ui` until it prints its address, and a job after the results were pushed."""
     times = {"`vsr ui`": Timed(floors.seconds(lambda: _open_ui(root)))}
     for words in (
         ["remote", "add", "--default", "store", str(root.parent / "remote")],
@@ -42,7 +42,7 @@ def commands(root: Path) -> dict[str, Timed]:
 
 
 def _open_ui(root: Path) -> None:
-    words = ["pipelines.cli", "ui", "--no-browser", "--port", str(_free_port())]
+    words = ["pipelines.cli", "ui", "--no-browser", "--port", str(free_port())]
     with workspace.start(root, words, PYTHONUNBUFFERED="1") as command:
         while "http://127.0.0.1" not in (printed := (root / "output.log").read_text()):
             assert command.poll() is None, printed
@@ -54,11 +54,6 @@ def _open_ui(root: Path) -> None:
 def _head(jobs: Path) -> Iterator[str]:
     """Run a Ray head with a dashboard during the block, and yield the dashboard's address."""
     with with_items(os.environ, {**_NO_PROXY, "VSR_JOBS": str(jobs)}), on_loopback():
-        port = _free_port()
+        port = free_port()
         with ray.init("local", num_cpus=1, include_dashboard=True, dashboard_port=port):
             yield f"http://127.0.0.1:{port}"
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return int(server.getsockname()[1])

@@ -61,8 +61,9 @@ def _read(code: Code, maps: Array, lefts: Array, tops: Array, out: Array, *, sid
             for first in range(0, side, LANES):
                 rows = []
                 for row in range(side + 1):
-                    pair = (load(index, top + row, left + first + step) for step in (0, 1))
-                    rows.append(between(next(pair), next(pair), rightwards))
+                    before = load(index, top + row, left + first)
+                    after = load(index, top + row, left + first + 1)
+                    rows.append(between(before, after, rightwards))
                 wanted = code.first_lanes(code.integer(side - first))
                 for row in range(side):
                     values = between(rows[row], rows[row + 1], downwards)

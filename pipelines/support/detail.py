@@ -14,6 +14,7 @@ LEAST_DETAIL = 0.5
 
 _SCALE = 4
 _BAND = 32 * _SCALE
+"""Rows in the middle of a tall frame that are examined before the whole."""
 
 
 def is_flat(frame: np.ndarray) -> bool:

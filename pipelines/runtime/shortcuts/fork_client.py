@@ -48,7 +48,7 @@ def server_for(arguments: list[str]) -> str:
     if arguments[:1] != ["-m"]:
         job = os.environ.get("RAY_JOB_ID", "")  # it is unique only within one cluster
         return job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
-    if not "".join(arguments[1:2]).startswith("stages."):
+    if len(arguments) < 2 or not arguments[1].startswith("stages."):
         return ""
     import hashlib
 

@@ -244,8 +244,8 @@ def serve(
                 connection.close()
                 return serve_in_child()
         elif program:
-            if program["arguments"][0] == "-m" and STAGE_MODULES[0] not in sys.modules:
-                _preload(STAGE_MODULES)
+            if program["arguments"][0] == "-m":
+                _preload_for_stages()
             if os.fork() == 0:
                 break
         connection.close()
@@ -282,8 +282,8 @@ def _share(address: str, modules: list[str]) -> None:
 def _fork_server(address: str, request: dict[str, Any]) -> Callable[[], None] | None:
     """Fork the server of a job or workspace. Returns its main function in it, and None here."""
     is_workspace = request["server"].startswith(_WORKSPACE)
-    if is_workspace and STAGE_MODULES[0] not in sys.modules:
-        _preload(STAGE_MODULES)
+    if is_workspace:
+        _preload_for_stages()
     address += request["server"]
     if _is_listening(address):  # another client was first
         return None
@@ -382,6 +382,11 @@ def _listen(address: str) -> socket.socket:
 def _is_listening(address: str) -> bool:
     with socket.socket(socket.AF_UNIX) as probe:
         return probe.connect_ex(address) == 0
+
+
+def _preload_for_stages() -> None:
+    if STAGE_MODULES[0] not in sys.modules:
+        _preload(STAGE_MODULES)
 
 
 def _preload(modules: Iterable[str]) -> None:

@@ -2,7 +2,7 @@
 
 `fork_server.py` calls it in the process from which that workspace's stages are forked. Nothing here
 may start a thread, keep a file open or run a user's code. It only imports modules and fills caches
-that are keyed by content, so a stage behaves as if it had done all this itself.
+that notice edits, so a stage behaves as if it had done all this itself.
 """
 
 from __future__ import annotations

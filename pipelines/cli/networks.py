@@ -73,7 +73,9 @@ def card(
     if recipe.training:
         memory, lines = _step_memory(network, recipe)
     else:
-        memory, lines = {}, [f"{profile} has no training"] if profile else []
+        memory = {}
+        not_estimated = "The memory of a step is estimated for a profile with its own `training`."
+        lines = [not_estimated] if profile else []
     if as_json:
         print(json.dumps({"method": method, **counts, **memory}))
         return

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _FOR_GPUS = (
     "vsr repro --trial    # finds errors on a few clips, and forecasts the time and disk",
-    "vsr repro            # on a cluster: vsr submit --trial, then vsr submit",
+    "vsr repro            # docs/clusters.md says how to send it to a cluster instead",
 )
 _FOR_A_CPU = (
     "dvc repro    # or two stages at a time: vsr repro -j 2",
@@ -65,7 +65,7 @@ def init(
 ) -> None:
     """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
     from pipelines.runtime.dvc import cells_file
-    from pipelines.workspace import creation, studies
+    from pipelines.workspace import costs, creation, studies
 
     if size == "published" and not footage:
         raise VSRError("--size is that of the study of your footage: add --footage DIR.")
@@ -91,7 +91,7 @@ def init(
     if size == "published":
         from pipelines.runtime.storage import space
 
-        print(space.of_whole_study(root, loaded))
+        print(space.of_whole_study(root, loaded), *costs.absent_files(root, loaded), sep="\n")
     is_for_gpus = size == "published" or studies.OF_PAPER_SIZE & {*names}
     scripts = Path(sys.executable).parent
     python = shutil.which("python")

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from pipelines import params
 from pipelines.graph import registry
 from pipelines.graph.registry import schedules
 from pipelines.graph.study import Study
 from pipelines.params import Params
+from pipelines.params.base import is_path
 
 
 def stages(loaded: Params) -> int:
@@ -48,6 +51,16 @@ def weights(loaded: Params) -> list[str]:
             losses += training.losses
     names = [getattr(user, "weights", None) for user in (*users, *losses)]
     return list(dict.fromkeys(filter(None, names)))
+
+
+def absent_files(root: Path, loaded: Params) -> list[str]:
+    """A sentence for each file of weights that the user must supply, and has not yet."""
+    own = [name for name in weights(loaded) if is_path(name)]
+    return [
+        f"The file {name} is missing, and is not downloaded: supply it, or remove what reads it."
+        for name in own
+        if not (root / Path(name).expanduser()).exists()
+    ]
 
 
 def extras(loaded: Params) -> list[str]:

@@ -136,7 +136,7 @@ def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
 def _estimate(graph: Graph, todo: set[str], times: Times, jobs: int) -> str:
     seconds = times.expected(todo)
     if not seconds:
-        return "unknown, as no such stage has run here yet"
+        return "unknown, as `vsr repro` has timed no such stage here yet"
     missing = len(todo) - len(seconds)
     estimate = f"{'more than ' if missing else ''}{format_duration(duration(graph, seconds, jobs))}"
     return estimate + (f" (not counting {missing} without an earlier run)" if missing else "")

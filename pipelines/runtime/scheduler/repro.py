@@ -177,6 +177,8 @@ def repro(
             times.reused = trainings.reused
             if dry or CHECK not in todo:  # that stage runs first, and prints the same
                 reasons += _unscored_cells(root, loaded, todo, finished)
+            if dry:  # a run itself stops at the first of them
+                reasons += costs.absent_files(root, loaded)
             # Side by side, both of two identical experiments would train.
             waiting = {twin: graph[twin] | {first} for twin, first in trainings.twins.items()}
             graph = {**graph, **waiting}

@@ -142,7 +142,7 @@ def test_the_card_of_a_profile(vsr: Vsr) -> None:
     assert f"{found['batch']} in 24 GB" in vsr(*command, "small").out
     assert "unknown profile of safmn 'smal': did you mean 'small'?" in error(vsr(*command, "smal"))
     assert vsr("card", "bicubic", "--profile", "published").out.endswith(
-        "published has no training\n"
+        "for a profile with its own `training`.\n"
     )
 
 

@@ -359,7 +359,7 @@ def test_the_summary_has_stages_methods_and_time(tmp_path: Path) -> None:
     times = Times(tmp_path / "times.json")
     assert (
         summary(graph, {SCORE, "report"}, times, 2)[-1]
-        == "Estimated time: unknown, as no such stage has run here yet."
+        == "Estimated time: unknown, as `vsr repro` has timed no such stage here yet."
     )
     times.record("train@basicvsr_bi", 600)
     times.record(SCORE, 30)
@@ -404,7 +404,7 @@ def test_on_a_real_terminal(
     assert repro.repro(tmp_path, 2, dry=True)
     assert capsys.readouterr().out.splitlines() == [
         "1 stage to run: 1 make.",
-        "Estimated time: unknown, as no such stage has run here yet.",
+        "Estimated time: unknown, as `vsr repro` has timed no such stage here yet.",
     ]
     assert not (tmp_path / "made").exists()
     shown = _on_terminal([sys.executable, "-c", RUN], tmp_path)

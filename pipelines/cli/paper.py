@@ -1,4 +1,4 @@
-"""What a paper needs besides tables: the command `viewers`, and the figure of `report`."""
+"""What a paper needs besides tables: the command `viewers`, and the figures of `report`."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ def viewers(
 def write_figure(
     suite: str, pair: str | None, clip: str | None, frame: int | None, box: str | None
 ) -> None:
-    """Write `figures/<suite>.pdf` and `.png`; see `strip.draw`."""
+    """Write a suite's figures into `figures/`: its strip of crops, and its curves if it has any."""
     from pipelines import params
     from pipelines.report.analysis import restored, tables
-    from pipelines.report.render import strip
+    from pipelines.report.render import charts, robustness, strip
     from pipelines.runtime.reuse import freshness
 
     if box is not None and not re.fullmatch(r"\d+(, ?\d+){3}", box):
@@ -48,39 +48,44 @@ def write_figure(
             f"--box is {box!r}: give LEFT,TOP,WIDTH,HEIGHT in pixels, such as 64,32,96,96."
         )
     root, loaded = params.workspace(), params.load()
-    pairs = restored.by_pair(loaded, suite, freshness.current_results(root, loaded))
+    results = freshness.current_results(root, loaded)
+    pairs = restored.by_pair(loaded, suite, results)
     with_clip = (name for name, cells in pairs.items() if clip in cells[0].lead.clips)
     pair = pair or next(with_clip, next(iter(pairs)))
     cells = params.entry(f"pair of {suite}", pairs, pair)
     metric = tables.heading(loaded.suites[suite].metrics[0])
-    files, caption = strip.draw(
+    by_suffix, caption = strip.draw(
         root, cells, metric, clip, frame, (*map(int, box.split(",")),) if box else None, loaded
     )
-    written = _save_figure(root, suite, files)
+    files = {f"{suite}.{suffix}": data for suffix, data in by_suffix.items()}
+    for curves in robustness.of_suite(loaded, suite, results):
+        files[f"{suite}-{charts.file_name(curves.corpus, curves.shows)}.pdf"] = curves.pdf()
+    written = _save_figures(root, files)
     print(f"{pair}, {caption}", *map(os.path.relpath, written), sep="\n")
 
 
-def _save_figure(root: Path, suite: str, contents: dict[str, bytes]) -> list[Path]:
-    """Write a figure's files, whose `contents` are keyed by suffix, and return their paths.
+def _save_figures(root: Path, contents: dict[str, bytes]) -> list[Path]:
+    """Write files into `figures/`, whose `contents` are keyed by name, and return their paths.
 
     Raises:
         VSRError: one exists, and is not a figure as we wrote it. None is written then.
     """
     from pipelines.support.disk import atomic, digests, ownership
 
-    files = {root / "figures" / f"{suite}.{suffix}": data for suffix, data in contents.items()}
-    # A clone has no record. Matplotlib dates its PDFs unless told not to, as `strip.draw` does.
-    pdf = root / "figures" / f"{suite}.pdf"
-    drawn = pdf.read_bytes() if pdf.is_file() else b""
-    is_drawn_by_us = b"/Creator (Matplotlib" in drawn and b"Date (" not in drawn
+    folder = root / "figures"
+    files = {folder / name: data for name, data in contents.items()}
     for file in filter(Path.exists, files):
+        # A clone has no record. Matplotlib dates its PDFs unless told not to, as we do.
+        pdf = file.with_suffix(".pdf")
+        drawn = pdf.read_bytes() if pdf.is_file() else b""
+        is_drawn_by_us = b"/Creator (Matplotlib" in drawn and b"Date (" not in drawn
         known = ownership.written(root, file)
         data = file.read_bytes()
         looks_ours = is_drawn_by_us and b"Matplotlib" in data
         is_ours = digests.md5(data) in known if known else looks_ours
         if not is_ours and data != files[file]:
             ownership.refuse(file, ["."])
-    pdf.parent.mkdir(exist_ok=True)
+    folder.mkdir(exist_ok=True)
     for file, data in files.items():
         ownership.record(root, file, {*ownership.written(root, file), digests.md5(data)})
         atomic.write(file, data)

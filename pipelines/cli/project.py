@@ -217,13 +217,14 @@ def report(
         str | None,
         typer.Option(
             metavar="SUITE",
-            help="Only write this suite's strip of crops to figures/, as PDF and PNG.",
+            help="Only write this suite's figures to figures/: a strip of crops, and its curves "
+            "against CRF or blur.",
         ),
     ] = None,
     pair: Annotated[
         str | None,
         typer.Option(
-            metavar="CORPUS/DEGRADATION", help="The figure's test pair; by default the first."
+            metavar="CORPUS/DEGRADATION", help="The strip's test pair; by default the first."
         ),
     ] = None,
     clip: Annotated[str | None, typer.Option(help="Its clip; by default the first.")] = None,

@@ -21,6 +21,7 @@ REPLACED = {
     "dcgu, seem, dap, rdg, ada_vsr, sdatc, star, basicvsr, edvr": "dap",
     "bi_x4, bd_x4, aniso_x4, crf25_x4, bi_x4_t2": "bi_x4, crf25_x4",
     "crf15_x4, crf35_x4": "crf35_x4",
+    "crf15_x4, crf25_x4, crf35_x4": "crf25_x4, crf35_x4",
     "bicubic, lite_clean": "bicubic",
     "iterations: 150": "iterations: 4",
     "per_video: 3": "per_video: 1",
@@ -111,10 +112,12 @@ def check_what_the_pages_promise(home, said):
     runs = client.search_runs([client.get_experiment_by_name("vsr/claims").experiment_id])
     assert runs[0].data.metrics["effect"] == pytest.approx(float(claim["effect"]))
 
-    assert "mine" in (home / "table.tex").read_text()
+    assert "Ours" in (home / "table.tex").read_text()
     assert said.count("label{tab:papers}") == 1  # the reviewer's; the author's went to a file
     assert (study / "figures/papers.pdf").is_file()
+    assert (study / "figures/short-footage-gain-in-psnr-against-crf.pdf").is_file()
     assert params.load(home / "large/params.yaml").comparisons["papers"].size == "published"
+    assert said.count("weights/venhancer_v2.pt is missing") == 2  # by `init` and by `--dry`
     assert list((home / "bucket/files").iterdir())
 
 

@@ -85,7 +85,7 @@ def _add_method(
         generated.compared[name] = Compared(
             comparison=key,
             method=chosen.method,
-            title=known.title if known else chosen.method,
+            title=chosen.title or (known.title if known else chosen.method),
             note=known.note if known else None,
             seed=seed,
             degradations=tuple(tested),

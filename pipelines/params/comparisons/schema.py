@@ -28,6 +28,8 @@ class ComparedMethod(Strict):
     """The priors that it reads. The nine methods have theirs already."""
     training: dict[str, Any] = {}
     """Keys of a training recipe for this method alone, such as `rate`."""
+    title: str | None = None
+    """Its name in tables and figures, such as `Ours`. Changing it trains nothing again."""
 
 
 def _as_entry(method: object) -> object:
@@ -98,7 +100,7 @@ class Compared:
 
     Attributes:
         method: the word in the comparison's list. The experiments of one word are one row.
-        title: the method's name in its paper.
+        title: the method's name in tables and figures.
         note: how the method differs here from its paper, if it does.
         degradations: those under which this experiment is tested.
         stages: the experiments that train its network one after the other. It is the last.

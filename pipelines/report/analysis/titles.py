@@ -7,6 +7,7 @@ score for the paper's. `TAGS` explains these words.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cache
@@ -123,7 +124,7 @@ _INTERPOLATIONS = {"linear": "Linear", "cubic": "Cubic", "flow": "Flow"}
 class Label:
     """A method in words: its `name`, such as DAP-64, and those of the `TAGS` that apply.
 
-    The name is empty for bicubic, a user's own network and an external tool.
+    The name is empty for bicubic, an external tool, and a user's own network outside a comparison.
     """
 
     name: str = ""
@@ -160,10 +161,10 @@ def of_method(params: Params, method: str) -> str:
 def _with_tuning(own: Label, params: Params, method: str) -> Label:
     """Tell a fine-tuned baseline from that baseline, as in `Lite, tuned for x264 at CRF 25`.
 
-    A method of a comparison has the name that its paper gives it.
+    A method of a comparison has its `title`, or else the name that its paper gives it.
     """
     compared = params.compared.get(method)
-    if compared and compared.title != compared.method:
+    if compared and (compared.title != compared.method or not own.name):
         return Label(compared.title, own.tags)
     entry = params.experiments.get(method)
     if not own.name or entry is None or not params.recipes.keys() >= {*entry.degradations}:
@@ -194,6 +195,18 @@ def of_degradation(params: Params, degradation: str) -> str:
 def with_key(words: str, key: str) -> str:
     """Put the key after a title, as in `Lite · lite_clean`; the key alone without a title."""
     return f"{words} · {key}" if words and words != key else key
+
+
+def told_apart(labels: Mapping[str, Label]) -> dict[str, str]:
+    """Name the methods of one table or figure, whose `labels` are given by key, without their tags.
+
+    A key is shown only for a method that has no name, or the same name as another.
+    """
+    uses = Counter(each.name or key for key, each in labels.items())
+    names = {}
+    for key, each in labels.items():
+        names[key] = each.name if uses[each.name] == 1 else with_key(each.name, key)
+    return names
 
 
 def options_of(result: Restored, params: Params | None = None) -> Mapping[str, Any]:

@@ -214,7 +214,7 @@ def _term(loss: Loss) -> str:
     else:
         name = _LOSSES.get(loss.kind, loss.kind.replace("_", " "))
         if output := getattr(loss, "of", None):
-            name += f" of {output.replace('_', ' ')}"
+            name += f" of the output “{output.replace('_', ' ')}”"
     return name if loss.weight == 1 else f"{loss.weight:g} {name}"
 
 

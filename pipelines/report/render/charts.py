@@ -11,7 +11,7 @@ import itertools
 import re
 import warnings
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 import pandas as pd
@@ -20,7 +20,6 @@ from matplotlib import style
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.ticker import (
-    FixedLocator,
     FuncFormatter,
     LogLocator,
     MaxNLocator,
@@ -30,7 +29,6 @@ from matplotlib.ticker import (
 
 from pipelines.evaluation.results import Cell
 from pipelines.report.analysis import colours
-from pipelines.report.analysis.families import Family
 from pipelines.report.analysis.tables import Heading, Pair, heading
 from pipelines.training.monitoring import Points
 
@@ -43,14 +41,16 @@ MARKERS = {"o": "●", "s": "■", "^": "▲", "D": "◆", "v": "▼", "*": "★
 LINES = ("-", "--", "-.", ":")
 SMALL = 9  # font size of the labels, in points
 MOST = 24  # maximum number of labelled lines; with more, only the legend names them
+LONGEST = 20  # maximum number of characters of a title that labels a line or a point
 KEY = 22  # length of the piece of a line that stands before its label, in points
 
 
 @dataclass(frozen=True)
 class Series:
-    """A method's style in all charts: colour as `#rrggbb`, marker, legend character and line style."""
+    """A method in all charts: its label, colour as `#rrggbb`, marker, legend character and line."""
 
     method: str
+    label: str
     colour: str
     marker: str
     glyph: str
@@ -95,12 +95,16 @@ THEME = {
 
 
 def series(
-    methods: Sequence[str], references: set[str], colour_of: Mapping[str, str] | None = None
+    methods: Sequence[str],
+    references: set[str],
+    colour_of: Mapping[str, str] | None = None,
+    names: Mapping[str, str] | None = None,
 ) -> list[Series]:
     """Assign a chart style to each method.
 
     `colour_of` is the workspace's `colours.of_methods`. Without it, `references` are grey, and the
-    others take the palette's colours in turn.
+    others take the palette's colours in turn. `names` are from `titles.told_apart`. A method that
+    they lack, or whose name is too long for a chart, is labelled with its key.
     """
     marks = list(MARKERS.items())
     palette = itertools.cycle(colours.PALETTE)
@@ -111,7 +115,9 @@ def series(
         else:
             colour = colours.GREY if method in references else next(palette)
         marker, glyph = marks[index % len(marks)]
-        styles.append(Series(method, colour, marker, glyph, LINES[index % len(LINES)]))
+        name = names.get(method, method) if names else method
+        label = name if len(name) <= LONGEST else method
+        styles.append(Series(method, label, colour, marker, glyph, LINES[index % len(LINES)]))
     return styles
 
 
@@ -164,7 +170,8 @@ def quality_against_cost(
     metric = heading(quality)
     title, read = COSTS[cost]
     values = [
-        (read(cell), _mean(cell, pair.protocol, metric), style_of[cell.method]) for cell in cells
+        (read(cell), mean_score(cell, pair.protocol, metric), style_of[cell.method])
+        for cell in cells
     ]
     points = [(x, y, series) for x, y, series in values if x is not None and y is not None]
     costly = [x for x, _, _ in points if x > 0]
@@ -188,7 +195,7 @@ def quality_against_cost(
         axes.xaxis.set_minor_formatter(NullFormatter())
         axes.margins(y=0.15)
         axes.yaxis.set_inverted(metric.higher is False)
-        _label(axes, title, metric)
+        label_axes(axes, title, metric)
         _name_points(figure, axes, points)
         return svg(figure, name, f"{metric.label} against {title} on {pair.label}")
 
@@ -209,8 +216,8 @@ def perception_against_distortion(
     for perceived in map(heading, PERCEIVED):
         values = [
             (
-                _mean(cell, pair.protocol, perceived),
-                _mean(cell, pair.protocol, distortion),
+                mean_score(cell, pair.protocol, perceived),
+                mean_score(cell, pair.protocol, distortion),
                 style_of[cell.method],
             )
             for cell in cells
@@ -229,7 +236,7 @@ def perception_against_distortion(
         axes.margins(x=0.15, y=0.15)
         axes.invert_xaxis()
         axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10]))
-        _label(axes, perceived.label, distortion)
+        label_axes(axes, perceived.label, distortion)
         _name_points(figure, axes, points)
         return svg(figure, name, f"{distortion.label} against {perceived.label} on {pair.label}")
 
@@ -262,9 +269,9 @@ def quality_over_frames(
     if not lines:
         return None
     with style.context(["default", THEME]):
-        figure, axes = _lines(lines)
+        figure, axes = labelled_lines(lines)
         axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10], integer=True))
-        _label(axes, "frame", metric)
+        label_axes(axes, "frame", metric)
         return svg(
             figure, name, f"{metric.label} of every frame of the clip {clip} on {pair.label}"
         )
@@ -291,80 +298,14 @@ def validation(
     if not lines:
         return None
     with style.context(["default", THEME]):
-        figure, axes = _lines(lines)
+        figure, axes = labelled_lines(lines)
         axes.xaxis.set_major_locator(MaxNLocator(4, steps=[1, 2, 5, 10], integer=True))
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: _short(value)))
-        _label(axes, "step", heading("psnr"))
+        label_axes(axes, "step", heading("psnr"))
         return svg(figure, name, f"{split.capitalize()} PSNR over the steps of each training")
 
 
-def robustness(
-    corpus: str,
-    protocol: str,
-    family: Family,
-    metric: Heading,
-    cells: Sequence[Cell],
-    styles: Sequence[Series],
-    name: str,
-    as_gain: bool = False,
-) -> Markup | None:
-    """Plot a metric against the one setting in which a family of degradations differs, as SVG.
-
-    Each method tested on at least two of the degradations gets a line; None if there is no such
-    method.
-
-    Args:
-        corpus: the degraded corpus.
-        protocol: the protocol of the scores.
-        family: the degradations.
-        metric: the metric to draw.
-        cells: results; other pairs are ignored.
-        styles: the methods' styles.
-        name: a prefix that makes the ids of this chart unique.
-        as_gain: subtract bicubic's score, and leave out the degradations without one. The setting
-            changes the scores far more than the method does, so their own lines cover each other.
-    """
-    means: dict[tuple[str, str], float] = {}
-    of_bicubic: dict[str, float] = {}
-    for cell in cells:
-        if cell.corpus == corpus and (mean := _mean(cell, protocol, metric)) is not None:
-            means[cell.method, cell.degradation] = mean
-            if cell.network == "bicubic":
-                of_bicubic[cell.degradation] = mean
-    if as_gain:
-        metric = replace(metric, label=f"{metric.label} over bicubic")
-        means = {
-            (method, degradation): mean - of_bicubic[degradation]
-            for (method, degradation), mean in means.items()
-            if degradation in of_bicubic
-        }
-    lines = []
-    for series in styles:
-        values = [(x, means.get((series.method, degradation))) for x, degradation in family.of]
-        points = [(x, y) for x, y in values if y is not None]
-        if len(points) > 1:
-            settings, scores = zip(*points, strict=True)
-            lines.append((settings, scores, series))
-    if not lines:
-        return None
-    with style.context(["default", THEME]):
-        figure, axes = _lines(lines)
-        axes.xaxis.set_major_locator(FixedLocator(_apart([x for x, _ in family.of])))
-        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-        _label(axes, family.label, metric)
-        return svg(figure, name, f"{metric.label} against {family.label} on {corpus}")
-
-
-def _apart(values: Sequence[float]) -> list[float]:
-    """Thin out ascending tick values so that their labels do not overlap."""
-    kept = [values[0]]
-    for value in values[1:]:
-        if value - kept[-1] >= (values[-1] - values[0]) / 12:
-            kept.append(value)
-    return kept
-
-
-def _mean(cell: Cell, protocol: str, metric: Heading) -> float | None:
+def mean_score(cell: Cell, protocol: str, metric: Heading) -> float | None:
     scores = cell.protocols.get(protocol)
     return scores.metrics.get(metric.name) if scores else None
 
@@ -374,13 +315,15 @@ def _of_method(method: str) -> str:
     return f"method.{method}"
 
 
-def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> tuple[Figure, Axes]:
+def labelled_lines(
+    lines: Sequence[tuple[Sequence[float], Sequence[float], Series]],
+) -> tuple[Figure, Axes]:
     """Plot one line per method, labelled at its right end unless there are more than `MOST`.
 
     Each label follows a piece of its line, since lines that end close together move the labels.
     """
     labelled = len(lines) <= MOST
-    widest_label = KEY + max(_width(series.method) for _, _, series in lines)
+    widest_label = KEY + max(_width(series.label) for _, _, series in lines)
     labels_height = 1.2 * SMALL * len(lines) / 72 if labelled else 0.0
     figure = Figure(figsize=(4.4, max(2.4, labels_height + 0.6)))
     room_for_labels = widest_label / (72 * figure.get_figwidth()) if labelled else 0.0
@@ -402,7 +345,7 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
         for (_, _, series), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
             piece = [1.02 + key * share for share in (0, 0.4, 0.8)]
             draw(piece, [end] * 3, series, markevery=[1], **beside)
-            text = axes.text(1.02 + key, end, series.method, va="center", size=SMALL, **beside)
+            text = axes.text(1.02 + key, end, series.label, va="center", size=SMALL, **beside)
             text.set(gid=_of_method(series.method))
     return figure, axes
 
@@ -449,7 +392,7 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
             x, y = frame.x0 + reach, axes.transData.transform((1, quality))[1]
         places.append((x, y))
     for (x, y), (cost, _, series) in zip(places, points, strict=True):
-        width = _width(series.method) * scale
+        width = _width(series.label) * scale
         sides = [
             (x + reach, y - height / 2),
             (x - reach - width, y - height / 2),
@@ -476,7 +419,7 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
             text = axes.text(
                 inside[0],
                 inside[1],
-                series.method,
+                series.label,
                 transform=axes.transAxes,
                 va="center",
                 size=SMALL,
@@ -506,13 +449,18 @@ def _short(value: float) -> str:
     return f"{value:g}"
 
 
-def _label(axes: Axes, horizontal: str, metric: Heading) -> None:
+def label_axes(axes: Axes, horizontal: str, metric: Heading) -> None:
     """Name both axes, and give them the ticks that all charts share."""
     axes.set_xlabel(horizontal)
     axes.set_ylabel(metric.title)
     axes.tick_params(which="both", length=0)
     axes.xaxis.set_minor_locator(NullLocator())
     axes.yaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10]))
+
+
+def file_name(*words: str) -> str:
+    """The name of a chart's file without its suffix, such as `footage-psnr-against-crf`."""
+    return "-".join(re.findall(r"\w+", " ".join(words).lower()))
 
 
 def svg(figure: Figure, name: str, description: str) -> Markup:

@@ -10,12 +10,13 @@ from rich.text import Text
 from pipelines.report.analysis import claims
 from pipelines.report.analysis.claims import Finding
 from pipelines.report.analysis.terminal_table import terminal_table
-from pipelines.report.render import latex, latex_text, markdown_text
+from pipelines.report.render import latex_layout, latex_text, markdown_text
 from pipelines.report.render.markdown_text import escape
 from pipelines.support.spreadsheets import to_csv
 
 _STYLES = {claims.CONFIRMED: "green", claims.CONTRADICTED: "red"}
 _DAGGER = r"\dag{}"
+_LONGEST_TITLE = 20  # characters per line in LaTeX
 
 
 def footnotes(found: Sequence[Finding]) -> dict[str, int]:
@@ -72,18 +73,21 @@ def as_latex(found: Sequence[Finding]) -> str:
     grid = [[latex_text.escape(column.capitalize()) for column in claims.COLUMNS]]
     for finding in found:
         verdict = f"{finding.verdict}{_DAGGER * finding.survives}$^{{{notes[finding.conditions]}}}$"
-        grid.append([*map(latex_text.escape, finding.cells()[:-1]), verdict])
+        title, *values, _ = finding.cells()
+        title = latex_layout.cell(latex_layout.wrapped(title, _LONGEST_TITLE))
+        grid.append([title, *map(latex_text.escape, values), verdict])
     alignment = list("llrrrl")
     if all(finding.published is None for finding in found):
         for cells in alignment, *grid:
             del cells[claims.COLUMNS.index("published")]
-    header, *rows = (latex.row(*cells) for cells in grid)
+    header, *rows = (latex_layout.row(*cells) for cells in grid)
     footer = "".join(
         f" $^{{{number}}}$~{latex_text.escape(text)}" for text, number in notes.items()
     )
     holm = f" {_DAGGER}~{latex_text.escape(claims.HOLM)}" if legend(found) else ""
     caption = latex_text.escape(claims.METHOD) + holm + footer
-    return latex.floating("claims", caption, "".join(alignment), [header, r"\midrule", *rows])
+    lines = [header, r"\midrule", *rows]
+    return latex_layout.floating("claims", caption, "".join(alignment), lines)
 
 
 def as_csv(found: Sequence[Finding]) -> str:

@@ -8,6 +8,9 @@ from matplotlib.ft2font import FT2Font
 DEFAULT = "DejaVu Sans"
 """The font that comes with matplotlib. It has Latin, Greek and Cyrillic letters."""
 
+FOR_PDF = {"pdf.fonttype": 42}
+"""The style of a paper's figure: publishers refuse matplotlib's default, Type 3 fonts."""
+
 _REGULAR = 400
 """The weight of a font that is neither light nor bold."""
 

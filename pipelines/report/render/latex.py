@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, LOSSY, MISALIGNED
-from pipelines.report.analysis import trainings
-from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
-from pipelines.report.analysis.titles import with_key
-from pipelines.report.render import latex_text
+from pipelines.report.analysis import lineup, titles, trainings
+from pipelines.report.analysis.tables import PARTIAL, Entry, Row, Table
+from pipelines.report.render import latex_layout as layout
+from pipelines.report.render.latex_layout import row
 from pipelines.report.render.latex_text import escape
 from pipelines.restoring.any_rate import INTERPOLATED
 
 _OTHER_BUDGET = "not trained like the other methods"
 
 _MARKS = {
+    titles.MINIATURE: r"$^\mathrm{m}$",
+    titles.RECONSTRUCTION: r"$^\mathrm{r}$",
+    titles.ON_LITE: r"$^\mathrm{l}$",
+    titles.PRETRAINED: r"$^\mathrm{p}$",
     PARTIAL: r"$^\dagger$",
     LOSSY: r"$^\ddagger$",
     MISALIGNED: r"$^\ast$",
@@ -23,139 +28,253 @@ _MARKS = {
     _OTHER_BUDGET: r"$^\diamond$",
 }
 
+_LONGEST_NAME, _LONGEST_HEADING, _LONGEST_TEXT = 26, 11, 26
+"""The characters per line of a method, of the heading of one column, and of a cell of text."""
+
 
 def latex(table: Table) -> str:
-    """Render a suite as a LaTeX `table`, without the methods and pairs that have no values.
+    """Render a suite as LaTeX, without the methods and pairs that have no values.
 
-    The best value is bold, the second-best underlined. A method's name carries a symbol from
-    `_MARKS` for each of its caveats.
+    A suite that is too wide for a page becomes several tables. The best value is bold, the
+    second-best underlined. A method's name carries a symbol from `_MARKS` for each of its caveats.
     """
-    pairs = table.scored_pairs
-    span = len(table.metrics)
-    in_words = [""]
-    titles = [""]
-    rules = []
-    for place, index in enumerate(pairs):
-        pair = table.pairs[index]
-        title = escape(f"{pair.label} ({pair.protocol})")
-        words = escape(table.words_for(pair))
-        in_words.append(rf"\multicolumn{{{span}}}{{c}}{{{words}}}")
-        titles.append(rf"\multicolumn{{{span}}}{{c}}{{{title}}}")
-        first_column = 2 + span * place  # counted from 1, after the column of the methods
-        rules.append(rf"\cmidrule(lr){{{first_column}-{first_column + span - 1}}}")
-    headings = [_heading(metric) for metric in table.metrics]
-    lines = [
-        row(*in_words),
-        row(*titles),
-        " ".join(rules),
-        row("Method", *headings * len(pairs)),
-    ]
-    used_caveats = set()
+    whole = _Part(table, tuple(table.scored_pairs), tuple(range(len(table.metrics))))
+    return "\n".join(
+        _render(part, layout.label(table.key, number))
+        for number, part in enumerate(_divide(whole), 1)
+    )
+
+
+@dataclass(frozen=True)
+class _Part:
+    """Some columns of a suite's table: the indices of their test pairs and of their metrics."""
+
+    table: Table
+    pairs: tuple[int, ...]
+    metrics: tuple[int, ...]
+
+    @property
+    def metric_titles(self) -> list[str]:
+        shown = [self.table.metrics[index] for index in self.metrics]
+        return [f"{metric.title} {metric.arrow}".strip() for metric in shown]
+
+    def entries(self, method: Row, pair: int) -> list[Entry]:
+        """A method's values on a pair; empty if it has none."""
+        entries = method.places[pair].entries
+        return [entries[index] for index in self.metrics] if entries else []
+
+    def heading(self, pair: int) -> list[str]:
+        """The lines above a pair's columns: its degradation, and its corpus if there are several."""
+        table, own = self.table, self.table.pairs[pair]
+        words = table.words_for(own)
+        if list(table.degradations.values()).count(words) > 1:
+            words = titles.with_key(words, own.degradation)
+        lines = layout.wrapped(words, _LONGEST_HEADING * len(self.metrics))
+        return [own.corpus, *lines] if len(self.protocols) > 1 else lines
+
+    @property
+    def protocols(self) -> dict[str, str]:
+        """The protocol of each corpus."""
+        pairs = [self.table.pairs[index] for index in self.pairs]
+        return {pair.corpus: pair.protocol for pair in pairs}
+
+    def fits(self) -> bool:
+        """Whether it is no wider than a page."""
+        widths = [_width_of_names(self.table)]
+        for pair in self.pairs:
+            has_heading = len(self.metrics) > 1  # a single metric is named in the caption
+            columns = [_heading_lines(title) if has_heading else [] for title in self.metric_titles]
+            for method in self.table.shown:
+                for column, entry in zip(columns, self.entries(method, pair), strict=False):
+                    column.append(entry.text + entry.spread)
+            widths.append(max(sum(map(layout.width, columns)), layout.width(self.heading(pair))))
+        return layout.fits(widths)
+
+
+def _divide(part: _Part) -> list[_Part]:
+    """Divide columns into parts that fit a page. Many test pairs get a part for each metric."""
+    pairs, metrics = part.pairs, part.metrics
+    if part.fits() or len(pairs) * len(metrics) <= 1:
+        return [part]
+    if 1 < len(metrics) < len(pairs):
+        smaller = [replace(part, metrics=(metric,)) for metric in metrics]
+    elif len(pairs) > 1:
+        smaller = [replace(part, pairs=half) for half in _halves(pairs)]
+    else:
+        smaller = [replace(part, metrics=half) for half in _halves(metrics)]
+    parts = []
+    for each in smaller:
+        parts += _divide(each)
+    return parts
+
+
+def _halves(indices: tuple[int, ...]) -> list[tuple[int, ...]]:
+    middle = (len(indices) + 1) // 2
+    return [indices[:middle], indices[middle:]]
+
+
+def _render(part: _Part, label: str) -> str:
+    """Render a part as one `table`, whose caption explains it without the others."""
+    table, span = part.table, len(part.metrics)
+    columns = span * len(part.pairs)
+    names = _names(table)
+    lines = _header(part)
     for heading, section in table.sections:
         lines.append(r"\midrule")
         if heading:
-            lines.append(row(rf"\emph{{{heading}}}", *[""] * span * len(pairs)))
-        for shown in section:
-            caveats = _caveats(shown)
-            used_caveats.update(caveats)
-            marks = "".join(_MARKS[caveat] for caveat in caveats)
-            cells = [escape(with_key(shown.title, shown.key)) + marks]
-            for index in pairs:
-                cells += [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
+            lines.append(row(rf"\multicolumn{{{1 + columns}}}{{l}}{{\emph{{{heading}}}}}"))
+        for method in section:
+            cells = [_name_cell(names[method.name], _caveats(method))]
+            for pair in part.pairs:
+                cells += [_value(entry) for entry in part.entries(method, pair)] or ["--"] * span
             lines.append(row(*cells))
-    caption = f"{escape(table.title.rstrip('.'))}."
-    if any(entry.mark == "best" for shown in table.shown for entry in shown.entries):
-        caption += " The best value is bold, and the second-best underlined."
-    for caveat, mark in _MARKS.items():
-        if caveat in used_caveats:
-            caption += f" {mark}: {caveat}."
-    caption += "".join(f" {escape(reason)}." for reason in _notes_on_values(table))
-    remarks = [f"{each.title or each.key}: {each.note}." for each in table.shown if each.note]
-    for remark in filter(None, [*remarks, *_interpolation(table), table.legend]):
-        caption += f" {escape(remark)}"
-    return floating(table.key, caption, "l" + "c" * span * len(pairs), lines)
+    return layout.floating(label, _caption(part), "l" + "c" * columns, lines)
+
+
+def _header(part: _Part) -> list[str]:
+    """The lines above the values: the test pairs, and below each its metrics if there are several."""
+    headings = [layout.heading(part.heading(pair)) for pair in part.pairs]
+    span = len(part.metrics)
+    if span == 1:
+        return [row("Method", *headings)]
+    groups, rules = [], []
+    for place, heading in enumerate(headings):
+        groups.append(rf"\multicolumn{{{span}}}{{c}}{{{heading}}}")
+        first_column = 2 + span * place  # counted from 1, after the column of the methods
+        rules.append(rf"\cmidrule(lr){{{first_column}-{first_column + span - 1}}}")
+    metrics = [layout.heading(_heading_lines(title)) for title in part.metric_titles]
+    return [row("", *groups), " ".join(rules), row("Method", *metrics * len(headings))]
+
+
+def _heading_lines(title: str) -> list[str]:
+    return layout.wrapped(title, _LONGEST_HEADING)
+
+
+def _caption(part: _Part) -> str:
+    table = part.table
+    entries: list[Entry] = []
+    caveats: set[str] = set()
+    for method in table.shown:
+        caveats.update(_caveats(method))
+        for pair in part.pairs:
+            entries += part.entries(method, pair)
+    scores = part.metric_titles[0] if len(part.metrics) == 1 else "Scores"
+    tests = [f"{corpus} (protocol {protocol})" for corpus, protocol in part.protocols.items()]
+    sentences = [f"{table.title.rstrip('.')}.", f"{scores} on {', '.join(tests)}."]
+    if any(entry.mark == "best" for entry in entries):
+        sentences.append("The best value is bold, and the second-best underlined.")
+    names = _names(table)
+    remarks = [f"{reason}." for reason in _notes_on_values(table, entries)]
+    remarks += [f"{names[each.name]}: {each.note}." for each in table.shown if each.note]
+    remarks += [*_interpolation(part), table.legend]
+    escaped = [*map(escape, sentences), *_meanings(caveats), *map(escape, remarks)]
+    return " ".join(filter(None, escaped))
 
 
 def how_trained(table: Table, trained: Sequence[trainings.Row]) -> str:
-    """Render how the rows of a suite were trained as a LaTeX `table`; empty if none was."""
-    by_name = {each.entrant.name: each for each in trained}
-    lines = []
-    for shown in table.shown:
-        if shown.name in by_name:
-            name = with_key(shown.title, shown.key)
-            texts = (name, *by_name[shown.name].cells(), ", ".join(shown.other_budget) or "–")
-            lines.append(row(*map(escape, texts)))
-    if not lines:
-        return ""
-    header = [row("Method", *trainings.COLUMNS, "Other budget in"), r"\midrule"]
-    caption = escape(f"How each method was trained. {trainings.LEGEND}")
-    return floating(f"{table.key}-training", caption, "llrrlrrl", header + lines)
+    """Render how the rows of a suite were trained as LaTeX; empty if none was.
 
-
-def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
-    """Wrap the lines of a `tabular` in a `table` with the label `tab:<label>`. Nothing is escaped.
-
-    Comments above it say which package it needs, and which compiler if pdflatex will not do.
+    The figures get one table, and the initial checkpoints and the losses another.
     """
-    needs = [r"% needs \usepackage{booktabs}"]
-    unknown = latex_text.unknown_to_pdflatex("".join([caption, *lines]))
-    if unknown:
-        needs.append(
-            f"% needs xelatex or lualatex, and a font that has these characters: {unknown}"
-        )
+    by_name = {each.entrant.name: each for each in trained}
+    methods = [method for method in table.shown if method.name in by_name]
+    if not methods:
+        return ""
+    names = _names(table)
+    caveats = {method.name: method.words.tags for method in methods}
+    meanings = _meanings(set[str]().union(*caveats.values()))
+    texts: dict[str, Mapping[str, str]] = {}
+    for method in methods:
+        cells = dict(zip(trainings.COLUMNS, by_name[method.name].cells(), strict=True))
+        texts[method.name] = cells | {"Other budget in": ", ".join(method.other_budget) or "–"}
+
+    def render(number: int, caption: str, alignments: Mapping[str, str]) -> str:
+        headings = [layout.heading(_heading_lines(text), side) for text, side in alignments.items()]
+        lines = [row("Method", *headings), r"\midrule"]
+        for name, of_method in texts.items():
+            wrapped = [layout.wrapped(of_method[column], _LONGEST_TEXT) for column in alignments]
+            cells = map(layout.cell, wrapped)
+            lines.append(row(_name_cell(names[name], caveats[name]), *cells))
+        label = layout.label(f"{table.key}-training", number)
+        caption = " ".join([escape(caption), *meanings])
+        return layout.floating(label, caption, "l" + "".join(alignments.values()), lines)
+
+    figures = dict.fromkeys(["Steps", "Samples", "Parameters", "Training time"], "r")
+    if any(method.other_budget for method in methods):
+        figures["Other budget in"] = "l"
+    words = dict.fromkeys(["Initial checkpoint", "Losses"], "l")
     return "\n".join(
         [
-            *needs,
-            r"\begin{table}",
-            r"  \centering",
-            rf"  \caption{{{caption}}}",
-            rf"  \label{{tab:{label}}}",
-            r"  \providecommand{\resizebox}[3]{#3}% with graphicx, a wide table shrinks to fit",
-            r"  \resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%",
-            rf"  \begin{{tabular}}{{{alignment}}}",
-            *(f"    {line}" for line in (r"\toprule", *lines, r"\bottomrule")),
-            r"  \end{tabular}}",
-            r"\end{table}",
-            "",
+            render(1, f"How each method was trained. {trainings.LEGEND}", figures),
+            render(2, "The initial checkpoint and the losses of each method.", words),
         ]
     )
 
 
-def _notes_on_values(table: Table) -> list[str]:
-    """The footnotes of a table's single values, such as why one is missing, each once."""
-    numbers: set[int] = set()
-    for shown in table.shown:
-        for entry in shown.entries:
-            numbers.update(entry.notes)
-    return [table.notes[number - 1].rstrip(".") for number in sorted(numbers)]
+def _names(table: Table) -> dict[str, str]:
+    """What a paper calls each row, by `Row.name`."""
+    names = titles.told_apart({each.key: each.words for each in table.shown})
+    for_rows = {}
+    for each in table.shown:
+        name = names[each.key]
+        # A key has the number of seeds already.
+        for_rows[each.name] = name if each.key in name else lineup.label(name, each.seeds)
+    return for_rows
 
 
-def _interpolation(table: Table) -> list[str]:
-    """A sentence for each test pair on which methods follow the shared interpolator."""
-    numbers = {n for n, note in enumerate(table.notes, 1) if note.startswith(INTERPOLATED)}
+def _name_cell(name: str, caveats: Iterable[str]) -> str:
+    marks = "".join(_MARKS[caveat] for caveat in caveats)
+    return layout.cell(layout.wrapped(name, _LONGEST_NAME)) + marks
+
+
+def _width_of_names(table: Table) -> float:
+    names = _names(table)
+    lines = ["Method"]
+    for method in table.shown:
+        room_for_marks = "*" * len(_caveats(method))
+        wrapped = layout.wrapped(names[method.name], _LONGEST_NAME)
+        lines += [line + room_for_marks for line in wrapped]
+    return layout.width(lines)
+
+
+def _meanings(caveats: set[str]) -> list[str]:
+    """For each of these keys of `_MARKS`, a sentence in LaTeX that explains its symbol."""
     sentences = []
-    for index, pair in enumerate(table.pairs):
-        scored = [each for each in table.shown if each.places[index].entries]
-        own = [each for each in scored if numbers.isdisjoint(each.notes + each.places[index].notes)]
-        if len(own) < len(scored):
-            but = f" but {', '.join(each.title or each.key for each in own)}" if own else ""
-            sentences.append(f"On {pair.label}, all methods{but} follow one shared interpolator.")
+    for caveat, mark in _MARKS.items():
+        if caveat in caveats:
+            meaning = f"{caveat}, {titles.TAGS[caveat]}" if caveat in titles.TAGS else caveat
+            sentences.append(f"{mark}~{meaning}.")
     return sentences
 
 
-def _caveats(row: Row) -> list[str]:
+def _notes_on_values(table: Table, entries: Iterable[Entry]) -> list[str]:
+    """The footnotes of single values, such as why one is missing, each once."""
+    numbers: set[int] = set()
+    for entry in entries:
+        numbers.update(entry.notes)
+    return [table.notes[number - 1].rstrip(".") for number in sorted(numbers)]
+
+
+def _interpolation(part: _Part) -> list[str]:
+    """A sentence for each test pair on which methods follow the shared interpolator."""
+    table, names = part.table, _names(part.table)
+    numbers = {n for n, note in enumerate(table.notes, 1) if note.startswith(INTERPOLATED)}
+    sentences = []
+    for index in part.pairs:
+        scored = [each for each in table.shown if each.places[index].entries]
+        own = [each for each in scored if numbers.isdisjoint(each.notes + each.places[index].notes)]
+        if len(own) < len(scored):
+            but = f" but {', '.join(names[each.name] for each in own)}" if own else ""
+            column = " ".join(part.heading(index))
+            sentences.append(f"Under “{column}”, all methods{but} follow one shared interpolator.")
+    return sentences
+
+
+def _caveats(method: Row) -> list[str]:
     """The keys of `_MARKS` that apply to a row."""
-    applies = {PARTIAL: row.partial, _OTHER_BUDGET: bool(row.other_budget)}
-    return [caveat for caveat in _MARKS if caveat in row.caveats or applies.get(caveat)]
-
-
-def row(*cells: str) -> str:
-    """Join already escaped cells into a row of a `tabular`."""
-    return " & ".join(cells) + r" \\"
-
-
-def _heading(metric: Heading) -> str:
-    return escape(f"{metric.title} {metric.arrow}")
+    applies = {PARTIAL: method.partial, _OTHER_BUDGET: bool(method.other_budget)}
+    given = (*method.words.tags, *method.caveats)
+    return [caveat for caveat in _MARKS if caveat in given or applies.get(caveat)]
 
 
 def _value(entry: Entry) -> str:

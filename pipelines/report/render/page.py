@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import itertools
 import json
-import re
 import shutil
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +21,6 @@ from pipelines.report.analysis import (
     claims,
     colours,
     facts,
-    families,
     footage_ranking,
     lineup,
     outdated,
@@ -43,6 +40,7 @@ from pipelines.report.render import (
     gallery,
     pictures,
     player,
+    robustness,
     templates,
 )
 from pipelines.report.render import claims as claim_tables
@@ -241,7 +239,7 @@ def write(
     ):
         all_charts += group
     for chart in all_charts:
-        name = "-".join(re.findall(r"\w+", f"{chart.title} {chart.shows}".lower()))
+        name = charts.file_name(chart.title, chart.shows)
         _write(out / "charts" / f"{name}.svg", forest.standalone(chart.chart))
     curves_by_method = {
         method: _relabelled(params, method, points) for method, points in (trainings or {}).items()
@@ -255,12 +253,13 @@ def _content(
     """Compute the template variables that the HTML page and the Markdown report share."""
     colour_of = colours.of_methods(params)
     pairs = tables.tested_pairs(params)
-    styles = charts.series(methods, set(), colour_of)
     entrants = Lineup(params)
     applicable = _without_unscored_options(params, [cell for cell in cells if cell.applicable])
     tested = [(pair, tables.on_pair(applicable, pair)) for pair in pairs]
     # A chart has one point for all the seeds of a method.
     merged = entrants.merged(applicable)
+    names = titles.told_apart({cell.method: titles.label(cell, params) for cell in merged})
+    styles = charts.series(methods, set(), colour_of, names)
     charted = [(pair, tables.on_pair(merged, pair)) for pair in pairs]
     groups = answer.by_metric(params, cells)
     rankings = groups[0] if groups else []
@@ -535,24 +534,11 @@ def _robustness_charts(
     params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]
 ) -> list[Chart]:
     """Plot each metric of the suites against the varying setting of each degradation family."""
-    drawn: list[Chart] = []
-    for corpus, test in params.tests.corpora.items():
-        for family in families.families(params.recipes, params.tests.degradations):
-            metrics: set[str] = set()
-            for _, degradation in family.of:
-                pair = tables.Pair(corpus, degradation, test.protocols[0])
-                metrics.update(tables.shown_metrics(params, pair))
-            for metric in tables.headings(metrics):
-                plot = partial(
-                    charts.robustness, corpus, test.protocols[0], family, metric, cells, styles
-                )
-                of = {"corpus": corpus, "metric": metric.name}
-                chart = plot(f"robust-{len(drawn)}")
-                drawn.append(Chart(corpus, f"{metric.label} against {family.label}", of, chart))
-                if metric.name == "psnr":
-                    chart = plot(f"robust-{len(drawn)}", as_gain=True)
-                    drawn.append(Chart(corpus, f"Gain in PSNR against {family.label}", of, chart))
-    return _drawn(drawn)
+    drawn = []
+    for index, found in enumerate(robustness.of_workspace(params, cells, styles)):
+        of = {"corpus": found.corpus, "metric": found.metric.name}
+        drawn.append(Chart(found.corpus, found.shows, of, found.svg(f"robust-{index}")))
+    return drawn
 
 
 def _section(

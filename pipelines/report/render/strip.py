@@ -39,7 +39,7 @@ _LINE = 0.14
 _MOST_COLUMNS = 4
 
 _STYLE = {
-    "pdf.fonttype": 42,  # publishers refuse matplotlib's default, Type 3 fonts
+    **fonts.FOR_PDF,
     "font.size": 7.5,
     "text.parse_math": False,
 }
@@ -85,11 +85,13 @@ def draw(
     clip = clip or next(iter(first.lead.clips))
     entry("test clip", first.lead.clips, clip)
     frame = stores[0].clip(clip).frames // 2 if frame is None else frame
+    labels = {cell.method: titles.label(cell, params) for cell in cells}
+    names = titles.told_apart(labels)
     tiles = []
     for cell, store in zip(cells, stores, strict=True):
         score = cell.lead.clips[clip].metrics.get(metric.name)
         text = "" if score is None else f"{metric.write(score)} {metric.unit}".strip()
-        name = titles.with_key(titles.title(cell, params), cell.method)
+        name = str(replace(labels[cell.method], name=names[cell.method]))
         tiles.append(_Panel(store.frame(clip, frame), name, text))
     whole = tiles[0].image
     height, width = whole.shape[:2]

@@ -22,7 +22,7 @@ from PIL import Image
 from pipelines.evaluation import results as reading
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import colours, families, tables
-from pipelines.report.render import charts, page, pictures
+from pipelines.report.render import charts, page, pictures, robustness
 from tests.support import fabricated
 from tests.support.fabricated import CLIPS, METHODS, VERSIONS
 
@@ -274,34 +274,16 @@ def test_robustness_is_the_means_over_a_family(tmp_path: Path) -> None:
         shutil.rmtree(root / "basicvsr_crf25" / "parallax" / crf)
     cells = reading.load(root)
     (family,) = families.families(chosen.recipes, chosen.tests.degradations)
-    chart = charts.robustness(
-        "parallax",
-        "y",
-        family,
-        tables.heading("psnr"),
-        cells,
-        charts.series(list(METHODS), set()),
-        "one",
-    )
-    assert chart is not None
+    styles = charts.series(list(METHODS), set())
+    plain, _ = robustness.curves("parallax", "y", family, tables.heading("psnr"), cells, styles)
+    chart = plain.svg("one")
     named = {
         text.text for text in ET.fromstring(str(chart)).iter("{http://www.w3.org/2000/svg}text")
     }
     assert {"15", "25", "35", "CRF", "bicubic", "basicvsr_bi"} <= named
     assert "basicvsr_crf25" not in named
     few = [cell for cell in cells if cell.degradation in ("bi_x4", "crf15_x4")]
-    assert (
-        charts.robustness(
-            "parallax",
-            "y",
-            family,
-            tables.heading("psnr"),
-            few,
-            charts.series(list(METHODS), set()),
-            "x",
-        )
-        is None
-    )
+    assert not list(robustness.curves("parallax", "y", family, tables.heading("psnr"), few, styles))
     text = _page(chosen, root, tmp_path / "out")
     assert "PSNR against CRF" in text and "PSNR against parameters" in text
     assert (tmp_path / "out/charts/parallax-gain-in-psnr-against-crf.svg").is_file()
@@ -316,9 +298,8 @@ def test_gains_against_a_setting_are_over_bicubic_and_each_label_has_its_line(
     (family,) = families.families(chosen.recipes, chosen.tests.degradations)
     styles = charts.series(list(METHODS), set())
     monkeypatch.setattr(charts, "svg", lambda figure, *_: figure.axes[0])
-    axes = charts.robustness(
-        "parallax", "y", family, tables.heading("psnr"), cells, styles, "x", as_gain=True
-    )
+    _, gain = robustness.curves("parallax", "y", family, tables.heading("psnr"), cells, styles)
+    axes = gain.svg("x")
     psnr = {(each.method, each.degradation): each.protocols["y"].metrics["psnr"] for each in cells}
     assert len(axes.texts) == len(METHODS)
     for label in axes.texts:

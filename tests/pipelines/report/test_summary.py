@@ -226,6 +226,9 @@ def test_a_suite_labels_miniatures_and_has_no_column_for_an_unscored_metric(cell
     table = tables.suite(params.model_copy(update={"suites": {"all": suite}}), "all", cells)
     console = Console(file=io.StringIO(), width=80)
     console.print(formats.terminal(table, 80))
-    for text in latex.latex(table), formats.markdown(table), console.file.getvalue():
+    for_paper = latex.latex(table)
+    assert r"BasicVSR$^\mathrm{m}$ &" in for_paper and r"$^\mathrm{m}$~miniature" in for_paper
+    assert "NIQE" not in for_paper
+    for text in formats.markdown(table), console.file.getvalue():
         assert "BasicVSR (miniature)" in text and "x264 at CRF" in text and "NIQE" not in text
     assert "Not scored: niqe." in console.file.getvalue()

@@ -147,7 +147,7 @@ def test_a_table_as_latex(tmp_path):
     ]
     assert lines[lines.index(r"\midrule") + 1 : lines.index(r"\bottomrule")] == [
         r"bicubic & \underline{23.78} & \underline{0.6347} \\",
-        r"BasicVSR (pretrained) $\cdot$ basicvsr\_vimeo90k\_bi\_basicsr & \textbf{27.24} & \textbf{0.8251} \\",
+        r"BasicVSR$^\mathrm{p}$ & \textbf{27.24} & \textbf{0.8251} \\",
     ]
     assert escape("\\input{x} 5% & $y_1$\n#") == r"\textbackslash{}input\{x\} 5\% \& \$y\_1\$ \#"
 

@@ -17,7 +17,7 @@ from scipy.special import expit, logit
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
 from pipelines.evaluation import results
 from pipelines.report.analysis import answer, tables
-from pipelines.report.render import fonts, latex, strip
+from pipelines.report.render import fonts, latex_layout, strip
 from pipelines.report.render import page as report
 from pipelines.report.render.latex_text import escape
 from pipelines.report.viewers import page, preferences, scaling, votes
@@ -325,7 +325,8 @@ def test_an_installed_font_supplies_what_the_default_lacks(monkeypatch):
 
 def test_latex_spells_out_symbols_or_says_which_compiler_it_needs():
     assert escape("ΔE₀₀ ≤ 2°, µ² für Α") == (r"$\Delta$E$_0$$_0$ $\leq$ 2$^\circ$, $\mu$$^2$ für A")
-    assert "xelatex" not in latex.floating("a", escape("λ für Łódź"), "l", [])
-    assert "xelatex or lualatex, and a font that has these characters: д街\n" in latex.floating(
-        "a", escape("街"), "l", [escape("д")]
+    assert "xelatex" not in latex_layout.floating("a", escape("λ für Łódź"), "l", [])
+    assert (
+        "xelatex or lualatex, and a font that has these characters: д街\n"
+        in latex_layout.floating("a", escape("街"), "l", [escape("д")])
     )

@@ -8,6 +8,7 @@ from typing import Literal
 
 from pipelines.evaluation import metrics as registry
 from pipelines.report.analysis.statistics import Difference
+from pipelines.report.analysis.titles import Label
 from pipelines.report.papers import verdicts
 
 Mark = Literal["best", "second", ""]
@@ -153,9 +154,9 @@ class Row:
     `detail` is a second line for the name, such as the training data. `notes` are the numbers of
     footnotes on the whole row. `tag` is a warning to show beside the name. A `partial` row was
     scored on only part of the frames. `caveats` are the warnings of its results, such as
-    `results.LOSSY`. `title` is a method in words, to show before its `key`.
+    `results.LOSSY`. `words` name a method, and are shown before its `key`.
 
-    `key` is the `name` as people read it, with the number of seeds if there are several. A row that
+    `key` is the `name` as people read it, with the number of `seeds` if there are several. A row that
     `is_reference` is not ranked. `other_budget` has the respects in which a ranked row was not
     trained like the others, and `note` says how its method differs from its paper.
     """
@@ -167,11 +168,17 @@ class Row:
     tag: str = ""
     partial: bool = False
     caveats: tuple[str, ...] = ()
-    title: str = ""
+    words: Label = Label()
     key: str = ""
+    seeds: int = 1
     is_reference: bool = False
     other_budget: tuple[str, ...] = ()
     note: str = ""
+
+    @property
+    def title(self) -> str:
+        """The method's name with its tags; empty if it has only a key."""
+        return str(self.words)
 
     @property
     def entries(self) -> list[Entry]:

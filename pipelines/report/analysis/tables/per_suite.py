@@ -186,8 +186,9 @@ def _method_row(
         tag="; ".join(filter(None, (warning, *caveats, lineup.mark(other_budget)))),
         partial=partial,
         caveats=tuple(caveats),
-        title=titles.title(cells[0], params) if cells else "",
+        words=titles.label(cells[0], params) if cells else titles.Label(),
         key=lineup.label(key, seeds),
+        seeds=seeds,
         other_budget=other_budget,
         note=entrant.note,
     )

@@ -1,0 +1,92 @@
+"""A comparison's tables and curves as a paper prints them."""
+
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from pipelines.report.analysis import summary, tables
+from pipelines.report.analysis.titles import Label, told_apart
+from pipelines.report.render import latex, robustness
+from tests.pipelines.report.test_lineup import BASE, LPIPS, comparison, score
+
+CRFS = ["crf15_x4", "crf25_x4", "crf35_x4"]
+DEGRADATIONS = ["bi_x4", "bd_x4", "aniso_x4", *CRFS]
+METHODS = ["basicvsr", "ada_vsr", {"method": "edvr", "title": "Ours & co"}]
+
+
+def scored(root, seeds):
+    """A comparison's params and results. Each degradation adds its index to every gain in PSNR."""
+    params = comparison(root, methods=METHODS, degradations=DEGRADATIONS, seeds=seeds)
+    for index, degradation in enumerate(DEGRADATIONS):
+        gains = {"bicubic": index, "lite_clean": index + 0.5}
+        for name, compared in params.compared.items():
+            lead = {"basicvsr": 0.1, "ada_vsr": 0.2, "edvr": 0.3}[compared.method]
+            gains[name] = index + lead + 0.02 * compared.seed
+        cells = score(root, params, gains, degradation, lpips=dict.fromkeys(gains, 0.25))
+    return params, cells
+
+
+@pytest.fixture(scope="module")
+def one_seed(tmp_path_factory):
+    return scored(tmp_path_factory.mktemp("paper"), [0])
+
+
+def test_a_divided_table_has_each_value_once_under_its_metric(one_seed):
+    text = latex.latex(tables.suite(one_seed[0], "papers", one_seed[1]))
+    labels = re.findall(r"\\label\{(.*)\}", text)
+    assert labels[0] == "tab:papers" and len(set(labels)) == len(labels) > 1
+    by_metric = {"PSNR": [], "SSIM": [], "LPIPS": []}
+    for table in text.split(r"\begin{table}")[1:]:
+        (metric,) = (name for name in by_metric if name in table)
+        (ours,) = (line for line in table.splitlines() if r"Ours \& co$^\mathrm{m}$ &" in line)
+        by_metric[metric] += map(float, re.findall(r"\d+\.\d+", ours))
+    assert by_metric["PSNR"] == pytest.approx([BASE.mean() + 0.3 + n for n in range(6)])
+    assert by_metric["LPIPS"] == [0.25] * 6 and len(by_metric["SSIM"]) == 6
+    assert r"papers\_" not in text and r"\_x4" not in text
+
+
+@pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs pdflatex with booktabs")
+@pytest.mark.parametrize("seeds", [[0], [0, 1]])
+def test_no_table_is_wider_than_the_text_of_an_article(tmp_path, seeds):
+    params, cells = scored(tmp_path, seeds)
+    table = tables.suite(params, "papers", cells)
+    trained = summary.how_trained(params, cells, summary.summaries(params, cells))
+    body = latex.latex(table) + latex.how_trained(table, trained)
+    preamble = r"\documentclass{article}\usepackage{booktabs}\begin{document}"
+    (tmp_path / "paper.tex").write_text(f"{preamble}\n{body}\\end{{document}}\n")
+    command = ["pdflatex", "-halt-on-error", "-no-shell-escape", "paper.tex"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
+    assert "Overfull" not in done.stdout and "multiply defined" not in done.stdout
+
+
+def test_a_title_changes_no_stage(tmp_path):
+    plain = comparison(tmp_path, methods=["edvr"])
+    titled = comparison(tmp_path, methods=[{"method": "edvr", "title": "Ours"}])
+    assert titled.compared["papers_edvr"].title == "Ours"
+    assert (titled.experiments, titled.methods) == (plain.experiments, plain.methods)
+
+
+def test_a_key_is_shown_only_where_the_name_does_not_tell_the_method():
+    labels = {"a": Label("DAP"), "b": Label("DAP", ("miniature",)), "c": Label("RDG")}
+    labels |= {"mine": Label(), "other": Label("mine")}
+    expected = ["DAP · a", "DAP · b", "RDG", "mine", "mine · other"]
+    assert list(told_apart(labels).values()) == expected
+
+
+def test_the_curves_of_a_suite_have_only_its_methods_and_metrics(one_seed):
+    params, cells = one_seed
+    keys = {"methods": ["bicubic", "papers_edvr"], "degradations": CRFS, "metrics": ["psnr", LPIPS]}
+    suites = {"short": params.suites["papers"].model_copy(update=keys)}
+    _, gain, lpips = robustness.of_suite(
+        params.model_copy(update={"suites": suites}), "short", cells
+    )
+    assert (gain.shows, lpips.metric.name) == ("Gain in PSNR against CRF", LPIPS)
+    lines = {series.label: (crfs, gains) for crfs, gains, series in gain.lines}
+    assert lines == {
+        "bicubic": ([15, 25, 35], [0, 0, 0]),
+        "Ours & co": ([15, 25, 35], pytest.approx([0.3] * 3)),
+    }
+    pdf = gain.pdf()
+    assert pdf.startswith(b"%PDF") and b"/Type3" not in pdf and pdf == gain.pdf()

@@ -9,7 +9,7 @@ from pipelines.graph import registry
 from pipelines.graph.registry import schedules
 from pipelines.graph.study import Study
 from pipelines.params import Params
-from pipelines.params.base import is_path
+from pipelines.params.base import HUB_NAME, is_path
 
 
 def stages(loaded: Params) -> int:
@@ -55,7 +55,7 @@ def weights(loaded: Params) -> list[str]:
 
 def absent_files(root: Path, loaded: Params) -> list[str]:
     """A sentence for each file of weights that the user must supply, and has not yet."""
-    own = [name for name in weights(loaded) if is_path(name)]
+    own = [name for name in weights(loaded) if is_path(name) and not HUB_NAME.fullmatch(name)]
     return [
         f"The file {name} is missing, and is not downloaded: supply it, or remove what reads it."
         for name in own

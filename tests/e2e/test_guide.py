@@ -2,6 +2,7 @@
 
 import csv
 import os
+import re
 import subprocess
 import sys
 import sysconfig
@@ -117,7 +118,8 @@ def check_what_the_pages_promise(home, said):
     assert (study / "figures/papers.pdf").is_file()
     assert (study / "figures/short-footage-gain-in-psnr-against-crf.pdf").is_file()
     assert params.load(home / "large/params.yaml").comparisons["papers"].size == "published"
-    assert said.count("weights/venhancer_v2.pt is missing") == 2  # by `init` and by `--dry`
+    # Once by `init`, and once by `--dry`. Stable Diffusion is downloaded.
+    assert re.findall(r"The file (\S+) is missing", said) == ["weights/venhancer_v2.pt"] * 2
     assert list((home / "bucket/files").iterdir())
 
 

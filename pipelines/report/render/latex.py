@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import re
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, LOSSY, MISALIGNED
 from pipelines.report.analysis import lineup, titles, trainings
@@ -27,6 +30,11 @@ _MARKS = {
     LEAKED: r"$^\P$",
     _OTHER_BUDGET: r"$^\diamond$",
 }
+
+_CHANNELS = {"y": "Y channel", "rgb": "RGB"}
+"""The protocols that only choose the channel of PSNR and SSIM, as papers call them."""
+
+_NUMBER = r"\d+(?:\.\d+)?"
 
 _LONGEST_NAME, _LONGEST_HEADING, _LONGEST_TEXT = 26, 11, 26
 """The characters per line of a method, of the heading of one column, and of a cell of text."""
@@ -98,6 +106,8 @@ def _divide(part: _Part) -> list[_Part]:
         return [part]
     if 1 < len(metrics) < len(pairs):
         smaller = [replace(part, metrics=(metric,)) for metric in metrics]
+    elif len(kinds := _by_kind(part)) > 1:
+        smaller = [replace(part, pairs=tuple(chain(*half))) for half in _halves(kinds)]
     elif len(pairs) > 1:
         smaller = [replace(part, pairs=half) for half in _halves(pairs)]
     else:
@@ -108,9 +118,22 @@ def _divide(part: _Part) -> list[_Part]:
     return parts
 
 
-def _halves(indices: tuple[int, ...]) -> list[tuple[int, ...]]:
-    middle = (len(indices) + 1) // 2
-    return [indices[:middle], indices[middle:]]
+def _by_kind(part: _Part) -> tuple[list[int], ...]:
+    """Group a part's pairs whose headings differ only in numbers, as those of several CRFs do."""
+    headings = {pair: " ".join(part.heading(pair)) for pair in part.pairs}
+    kinds = defaultdict(list)
+    for pair, text in headings.items():
+        kinds[re.sub(_NUMBER, "", text)].append(pair)
+
+    def numbers(pair: int) -> list[float]:
+        return [float(number) for number in re.findall(_NUMBER, headings[pair])]
+
+    return tuple(sorted(pairs, key=numbers) for pairs in kinds.values())
+
+
+def _halves[T](items: tuple[T, ...]) -> list[tuple[T, ...]]:
+    middle = (len(items) + 1) // 2
+    return [items[:middle], items[middle:]]
 
 
 def _render(part: _Part, label: str) -> str:
@@ -159,13 +182,21 @@ def _caption(part: _Part) -> str:
         for pair in part.pairs:
             entries += part.entries(method, pair)
     scores = part.metric_titles[0] if len(part.metrics) == 1 else "Scores"
-    tests = [f"{corpus} (protocol {protocol})" for corpus, protocol in part.protocols.items()]
+    has_channel = {table.metrics[index].name for index in part.metrics} <= {"psnr", "ssim"}
+    in_words = _CHANNELS if has_channel else {}
+    tests = []
+    for corpus, protocol in part.protocols.items():
+        tests.append(f"{corpus} ({in_words.get(protocol, f'protocol {protocol}')})")
     sentences = [f"{table.title.rstrip('.')}.", f"{scores} on {', '.join(tests)}."]
     if any(entry.mark == "best" for entry in entries):
         sentences.append("The best value is bold, and the second-best underlined.")
     names = _names(table)
     remarks = [f"{reason}." for reason in _notes_on_values(table, entries)]
-    remarks += [f"{names[each.name]}: {each.note}." for each in table.shown if each.note]
+    for each in table.shown:
+        if each.other_budget:
+            remarks.append(f"{names[each.name]} differs in: {', '.join(each.other_budget)}.")
+        if each.note:
+            remarks.append(f"{names[each.name]}: {each.note}.")
     remarks += [*_interpolation(part), table.legend]
     escaped = [*map(escape, sentences), *_meanings(caveats), *map(escape, remarks)]
     return " ".join(filter(None, escaped))
@@ -223,7 +254,7 @@ def _names(table: Table) -> dict[str, str]:
 
 
 def _name_cell(name: str, caveats: Iterable[str]) -> str:
-    marks = "".join(_MARKS[caveat] for caveat in caveats)
+    marks = "$^,$".join(_MARKS[caveat] for caveat in caveats)
     return layout.cell(layout.wrapped(name, _LONGEST_NAME)) + marks
 
 
@@ -266,7 +297,9 @@ def _interpolation(part: _Part) -> list[str]:
         if len(own) < len(scored):
             but = f" but {', '.join(names[each.name] for each in own)}" if own else ""
             column = " ".join(part.heading(index))
-            sentences.append(f"Under “{column}”, all methods{but} follow one shared interpolator.")
+            sentences.append(
+                f"Under “{column}”, all methods{but} get the missing frames from a shared interpolator."
+            )
     return sentences
 
 

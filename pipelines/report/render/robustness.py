@@ -85,12 +85,16 @@ def of_workspace(params: Params, cells: Sequence[Cell], styles: Sequence[Series]
 
 
 def of_suite(params: Params, key: str, cells: Sequence[Cell]) -> list[Curves]:
-    """The curves of one suite's methods, corpora, degradations and metrics."""
+    """The curves of one suite's methods, corpora, degradations and metrics.
+
+    Gains are over the workspace's bicubic, which the suite need not list.
+    """
     suite = params.suites[key]
     own = [cell for cell in cells if cell.applicable and cell.method in suite.methods]
     merged = Lineup(params).merged(own)
     names = titles.told_apart({cell.method: titles.label(cell, params) for cell in merged})
-    styles = charts.series(list(params.tested), set(), colours.of_methods(params), names)
+    styles = charts.series(list(names), set(), colours.of_methods(params), names)
+    merged += [cell for cell in cells if cell.network == "bicubic" and cell.method not in names]
     found: list[Curves] = []
     for corpus in suite.corpora:
         protocol = params.tests.corpora[corpus].protocols[0]

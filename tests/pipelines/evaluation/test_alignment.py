@@ -431,4 +431,7 @@ def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
         re.search(r"\| flashvsr.*lossy codec", report)
         and "the results of walk seem to be 1 frame late" in report
     )
-    assert r"flashvsr$^\dagger$$^\ddagger$ &" in (project.root / "report/latex/all.tex").read_text()
+    assert (
+        r"flashvsr$^\dagger$$^,$$^\ddagger$ &"
+        in (project.root / "report/latex/all.tex").read_text()
+    )

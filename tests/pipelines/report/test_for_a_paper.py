@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 
+import numpy as np
 import pytest
 
 from pipelines.report.analysis import summary, tables
@@ -12,7 +13,7 @@ from pipelines.report.render import latex, robustness
 from tests.pipelines.report.test_lineup import BASE, LPIPS, comparison, score
 
 CRFS = ["crf15_x4", "crf25_x4", "crf35_x4"]
-DEGRADATIONS = ["bi_x4", "bd_x4", "aniso_x4", *CRFS]
+DEGRADATIONS = ["bi_x4", "bd_x4", "aniso_x4", "crf25_x4", "crf15_x4", "crf35_x4"]
 METHODS = ["basicvsr", "ada_vsr", {"method": "edvr", "title": "Ours & co"}]
 
 
@@ -42,7 +43,8 @@ def test_a_divided_table_has_each_value_once_under_its_metric(one_seed):
         (metric,) = (name for name in by_metric if name in table)
         (ours,) = (line for line in table.splitlines() if r"Ours \& co$^\mathrm{m}$ &" in line)
         by_metric[metric] += map(float, re.findall(r"\d+\.\d+", ours))
-    assert by_metric["PSNR"] == pytest.approx([BASE.mean() + 0.3 + n for n in range(6)])
+    by_crf = [0, 1, 2, 4, 3, 5]
+    assert by_metric["PSNR"] == pytest.approx(BASE.mean() + 0.3 + np.array(by_crf))
     assert by_metric["LPIPS"] == [0.25] * 6 and len(by_metric["SSIM"]) == 6
     assert r"papers\_" not in text and r"\_x4" not in text
 
@@ -77,7 +79,11 @@ def test_a_key_is_shown_only_where_the_name_does_not_tell_the_method():
 
 def test_the_curves_of_a_suite_have_only_its_methods_and_metrics(one_seed):
     params, cells = one_seed
-    keys = {"methods": ["bicubic", "papers_edvr"], "degradations": CRFS, "metrics": ["psnr", LPIPS]}
+    keys = {
+        "methods": ["papers_basicvsr", "papers_edvr"],
+        "degradations": CRFS,
+        "metrics": ["psnr", LPIPS],
+    }
     suites = {"short": params.suites["papers"].model_copy(update=keys)}
     _, gain, lpips = robustness.of_suite(
         params.model_copy(update={"suites": suites}), "short", cells
@@ -85,7 +91,7 @@ def test_the_curves_of_a_suite_have_only_its_methods_and_metrics(one_seed):
     assert (gain.shows, lpips.metric.name) == ("Gain in PSNR against CRF", LPIPS)
     lines = {series.label: (crfs, gains) for crfs, gains, series in gain.lines}
     assert lines == {
-        "bicubic": ([15, 25, 35], [0, 0, 0]),
+        "BasicVSR": ([15, 25, 35], pytest.approx([0.1] * 3)),
         "Ours & co": ([15, 25, 35], pytest.approx([0.3] * 3)),
     }
     pdf = gain.pdf()

@@ -90,7 +90,7 @@ test-papers: $(READY)
 	$(BIN)/pytest -m long tests/papers
 
 test-long: $(READY)
-	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --ignore tests/cluster --ignore tests/papers --numprocesses 2 --dist loadfile --timeout 3600
+	$(PYTEST) -m long --ignore tests/cluster --ignore tests/papers --numprocesses 2 --timeout 3600
 
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30

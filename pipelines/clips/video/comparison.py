@@ -118,8 +118,9 @@ def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
         compared["the number of attachments"] = found.extras.attachments, info.extras.attachments
     if suffix in MP4:
         compared["the number of cover images"] = len(found.extras.covers), len(info.extras.covers)
-    for key, value in info.extras.tags:
-        if key in ("title", "creation_time"):
+    tags = {"title": dict(info.extras.tags).get("title"), "creation_time": planned.created}
+    for key, value in tags.items():
+        if value:
             compared[f"the tag {key}"] = dict(found.extras.tags).get(key), value
     return _differences(compared)
 

@@ -309,9 +309,9 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
         height, width = planned.size
         shape = coding.aspect * width / height
         options["aspect:v:0"] = f"{shape.numerator}:{shape.denominator}"
-    if created := dict(info.extras.tags).get("creation_time"):
-        options["metadata"] = f"creation_time={created}"
-    options["metadata:g"] = f"timecode={info.extras.timecode or ''}"  # an empty one is removed
+    # An empty tag is removed.
+    options["metadata"] = f"creation_time={planned.created or ''}"
+    options["metadata:g"] = f"timecode={info.extras.timecode or ''}"
     options |= {f"metadata:s:{track}": f"title={title}" for track, title in planned.titles.items()}
     for old, new, track in planned.kept:
         inputs.append(source[old])

@@ -20,6 +20,8 @@ from pipelines.clips.video.reader import Sound, codec_name, open_file
 
 MP4 = {".mp4", ".m4v"}
 MOV = {".mp4", ".m4v", ".mov"}
+_MOV_DATES = ("1970-01-01T00:00:01", "2040-02-06")
+"""The range of dates that ffmpeg keeps in these containers. An undated WMV lies just before it."""
 _MP4_SOUND = {"aac", "ac3", "alac", "eac3", "flac", "mp2", "mp3", "opus"}
 """Audio codecs that players support in an MP4. Others become AAC, even if MP4 can hold them."""
 _TEXT_SUBTITLES = {"ass", "ssa", "srt", "subrip", "mov_text", "webvtt", "text"}
@@ -44,7 +46,7 @@ class Track:
 class Plan:
     """How a video will be remade: its encoding, its frame size, and the fate of each track.
 
-    `notes` lists the differences from the source, for the user.
+    `notes` lists the differences from the source, for the user. `created` is the new video's date.
     """
 
     source: Path
@@ -54,6 +56,7 @@ class Plan:
     sound: tuple[Track, ...]
     subtitles: tuple[Track, ...]
     notes: tuple[str, ...]
+    created: str | None
 
     @property
     def sound_codecs(self) -> list[str]:
@@ -185,7 +188,12 @@ def plan(
     if info.extras.covers and suffix not in MP4:
         notes.append("its cover image is left out; .mp4 keeps it")
     notes += [f"its {what} is left out" for what in info.extras.others]
-    return Plan(source, info, how, size, sound, subtitles, tuple(notes))
+    created = dict(info.extras.tags).get("creation_time")
+    earliest, latest = _MOV_DATES
+    if created and suffix in MOV and not earliest <= created < latest:
+        notes.append(f"its date {created.partition('T')[0]} is left out: {suffix} cannot hold it")
+        created = None
+    return Plan(source, info, how, size, sound, subtitles, tuple(notes), created)
 
 
 def notes_of(info: VideoInfo) -> list[str]:

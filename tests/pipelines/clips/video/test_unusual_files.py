@@ -119,3 +119,13 @@ def test_a_bare_stream_is_a_clip_unless_it_has_a_copy(tmp_path):
     clips = media.open_source(tmp_path)
     assert {name: clip.path.name for name, clip in clips.items()} == {"a": "a.h264", "b": "b.mp4"}
     assert psnr(FILMED, np.stack(list(clips["a"].frames()))) > 30
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("year", [1965, 1970, 2045])
+def test_a_date_that_mp4_cannot_hold_is_left_out_there_and_kept_in_matroska(tmp_path, year):
+    date = f"{year}-01-01T00:00:00.000000Z"
+    source = film(tmp_path / "a.mkv", FILMED, "-metadata", f"creation_time={date}")
+    for name, expected in ("out.mp4", None), ("out.mkv", date):
+        films.remade(source, tmp_path / name)
+        assert dict(video.probe(tmp_path / name).extras.tags).get("creation_time") == expected

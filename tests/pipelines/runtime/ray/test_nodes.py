@@ -174,6 +174,7 @@ def guided(params: dict[str, Any]) -> None:
     """One network, guided by masks."""
     tiny(params)
     params["experiments"] = {"seem": {**params["experiments"]["seem"], "start": "scratch"}}
+    params["methods"]["seem_basicvsr"]["small"]["training"]["groups"] = []  # nothing is frozen
     for empty in ("starts", "joins", "suites"):
         params[empty] = {}
 

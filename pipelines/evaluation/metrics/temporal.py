@@ -21,6 +21,7 @@ code for tOF skips two frames at each end of a clip, as the protocol `vid4_duf` 
 
 from __future__ import annotations
 
+import threading
 from collections import deque
 from collections.abc import Callable
 from functools import lru_cache, partial
@@ -112,6 +113,13 @@ def _central(side: int) -> slice:
     return slice(start, start + size)
 
 
+class _RecentFlows(threading.local):
+    """The last two pairs of frames with their flow and occlusion. Each thread scores its own clip."""
+
+    def __init__(self) -> None:
+        self.pairs: deque[tuple[np.ndarray, ...]] = deque(maxlen=2)
+
+
 class _Flow:
     """Estimates flow and occlusion from one frame to the next, with a small cache.
 
@@ -125,16 +133,17 @@ class _Flow:
 
         self._flows = Flows(MODELS[name], device)
         self.details = {key: str(value) for key, value in weights.provenance(MODELS[name]).items()}
-        self._last: deque[tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]] = deque(maxlen=2)
+        self._recent = _RecentFlows()
 
     def __call__(self, frame: np.ndarray, following: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         """Flow (H, W, 2) in pixels and occlusion (H, W) bool between frames (H, W, 3) uint8."""
-        for first, second, flow, occlusion in self._last:
+        for first, second, flow, occlusion in self._recent.pairs:
             if np.array_equal(frame, first) and np.array_equal(following, second):
                 return flow, occlusion
         columns = next(self._flows.stream([frame, following], (frame.shape[0], frame.shape[1])))
-        self._last.append((frame, following, columns["flow_forward"], columns["occlusion_forward"]))
-        return columns["flow_forward"], columns["occlusion_forward"]
+        flow, occlusion = columns["flow_forward"], columns["occlusion_forward"]
+        self._recent.pairs.append((frame, following, flow, occlusion))
+        return flow, occlusion
 
 
 _flow = lru_cache(maxsize=None)(_Flow)

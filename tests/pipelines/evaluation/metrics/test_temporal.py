@@ -5,6 +5,7 @@ restoration.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache
 from pathlib import Path
 
@@ -388,3 +389,21 @@ def test_clips_without_an_active_row() -> None:
         most_active_row([frame, tall])
     with pytest.raises(VSRError, match="the clip has no frames"):
         most_active_row([])
+
+
+def test_another_thread_may_estimate_flow_while_one_looks_for_its_frames(monkeypatch):
+    flow = temporal._Flow("dis", "cpu")
+    first, second, third = (data.astronaut()[:48, left : left + 64] for left in (0, 2, 4))
+    expected, _ = temporal._Flow("dis", "cpu")(second, third)
+    flow(first, second)
+    equal = np.array_equal
+
+    def interrupted(one, other):
+        monkeypatch.setattr(np, "array_equal", equal)
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(flow, third, first).result()
+        return equal(one, other)
+
+    monkeypatch.setattr(np, "array_equal", interrupted)
+    assert equal(flow(second, third)[0], expected)
+    assert np.array_equal is equal  # it was interrupted

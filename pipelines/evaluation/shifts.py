@@ -31,6 +31,9 @@ DRIFT = "seem to be late or early in a part of the clip, as after a dropped or r
 _UNRELATED = 0.8
 """Correlation of thumbnails below which two clips do not show the same scene."""
 
+_FLAT = 8
+"""Standard deviation of luma, in levels, below which an image has too little detail to tell."""
+
 _DRIFT_GAIN = 3.0
 """PSNR in dB by which a frame must match another ground-truth frame better to count as drift."""
 
@@ -161,11 +164,35 @@ class Search:
     def _choose(self, near: Sequence[_Place], far: Sequence[_Place]) -> Shift | None:
         """Return the shift for the best of the small and large offsets; None if none gains enough."""
         small = self._best_of(near, _STILL)
+        small = small if self._detail_agrees(small) else _STILL
         large = self._best_of(far, small)
+        large = large if self._detail_agrees(large) else small
         small_suffices = self._gain(small, _STILL) > GAIN
         if self._gain(large, small) > (_TIE if small_suffices else 2 * GAIN):
             return -Shift(*large, self._gain(large, _STILL))
         return -Shift(*small, self._gain(small, _STILL)) if small_suffices else None
+
+    def _detail_agrees(self, place: _Place) -> bool:
+        """Whether the detail fits better at an offset than in place; true for a mere delay.
+
+        A lower error does not show that: a blurred frame is also closer to a flatter part of its
+        ground truth.
+        """
+        if place[1:] == (0, 0):
+            return True
+        samples = self._samples_at(place[0])
+        restored = np.vstack([self._restored[sample] for sample in samples])
+
+        def correlation(at: _Place) -> float:
+            truth = np.vstack([self._window(sample, at) for sample in samples])
+            if not (restored.std() and truth.std()):
+                return 0.0
+            return float(np.corrcoef(restored.ravel(), truth.ravel())[0, 1])
+
+        in_place = correlation(_STILL)
+        # Flat images correlate by chance, so their shift must close half of the gap to 1.
+        needed = (1 + in_place) / 2 if restored.std() < _FLAT else in_place
+        return correlation(place) > needed
 
     def fault(self, shift: Shift | None) -> str | None:
         """Return the mismatch left after undoing `shift`: `OTHER_CONTENT`, `DRIFT` or None.
@@ -199,7 +226,7 @@ class Search:
         samples = samples or self._samples_at(place[0])
         restored = np.stack([_thumbnail(self._restored[sample]) for sample in samples])
         truth = np.stack([_thumbnail(self._window(sample, place)) for sample in samples])
-        if max(restored.std(), truth.std()) < 8:  # levels; too flat to tell
+        if max(restored.std(), truth.std()) < _FLAT:
             return False
         return bool(np.mean(restored * truth) <= _UNRELATED * restored.std() * truth.std())
 

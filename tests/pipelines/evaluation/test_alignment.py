@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 import skimage.data
 import yaml
-from PIL import Image
+from PIL import Image, ImageFilter
 from skimage.metrics import peak_signal_noise_ratio
 
 from pipelines import params
@@ -435,3 +435,11 @@ def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
         r"flashvsr$^\dagger$$^,$$^\ddagger$ &"
         in (project.root / "report/latex/all.tex").read_text()
     )
+
+
+def test_a_blurred_sky_is_not_shifted_to_a_flatter_part_of_it():
+    search = shifts.Search(3, (64, 80))
+    for left in 150, 153, 156:
+        truth = skimage.data.rocket()[100:164, left : left + 80]
+        search.add(np.asarray(Image.fromarray(truth).filter(ImageFilter.GaussianBlur(2))), truth)
+    assert search.best() is None

@@ -115,7 +115,7 @@ def check_what_the_pages_promise(home, said):
 
     assert "Ours" in (home / "table.tex").read_text()
     assert said.count("label{tab:papers}") == 1  # the reviewer's; the author's went to a file
-    assert (study / "figures/papers.pdf").is_file()
+    assert (study / "figures/short.pdf").is_file()
     assert (study / "figures/short-footage-gain-in-psnr-against-crf.pdf").is_file()
     assert params.load(home / "large/params.yaml").comparisons["papers"].size == "published"
     # Once by `init`, and once by `--dry`. Stable Diffusion is downloaded.

@@ -37,6 +37,7 @@ _FOLDER = Path(".vsr", "queue")
 _ENVIRONMENT = "environment.json"
 """The file with the environment variables that lead a stage to the running cluster."""
 _LOG = "cluster.log"
+_RUNNING = "running.lock"
 _WORKER_COMMAND = "queue-worker"
 
 
@@ -59,7 +60,7 @@ def join(root: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     with filelock.FileLock(folder / "turn.lock"):
         shared_lock.acquire(folder, "points")  # until this process ends
-        if not shared_lock.is_held(folder, "running"):
+        if not shared_lock.is_locked(folder / _RUNNING):
             _start(root)
         os.environ.update(json.loads((folder / _ENVIRONMENT).read_bytes()))
     if not checkout.runs_installed_code(root):  # a checkout's copy has its own version of the code
@@ -115,7 +116,7 @@ def _serve(folder: Path) -> None:
 
     from pipelines.runtime.ray.cluster import connect
 
-    running = filelock.FileLock(folder / "running.lock")
+    running = filelock.FileLock(folder / _RUNNING)
     running.acquire()
     with connect():
         fork_server.preload([*fork_server.STAGE_MODULES, *fork_server.TRAINING_MODULES])

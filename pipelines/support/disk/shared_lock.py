@@ -31,8 +31,10 @@ def acquire(folder: Path, name: str) -> int:
 
 def is_held(folder: Path, name: str) -> bool:
     """Whether any process, including this one, holds the lock `name` in a folder."""
-    for path in folder.glob(f"{name}-*.lock"):
-        with path.open("r+") as file:
-            if not filelock.lock_descriptor(file.fileno(), blocking=False):
-                return True
-    return False
+    return any(map(is_locked, folder.glob(f"{name}-*.lock")))
+
+
+def is_locked(path: Path) -> bool:
+    """Whether any process holds the lock of one file, which may be a `filelock.FileLock`."""
+    with path.open("a") as file:
+        return not filelock.lock_descriptor(file.fileno(), blocking=False)

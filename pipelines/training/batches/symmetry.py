@@ -8,13 +8,13 @@ flipped before that, so they need no such care.
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 
 from pipelines.clips.store import Store
-from pipelines.degradations.draw import all_steps
-from pipelines.params import Recipe, Training
+from pipelines.params import Choice, Step, Training
 from pipelines.params.augmentation import Flip
 from pipelines.params.degradations import Drawn, Range, high, low
 from pipelines.support.console.notes import Note
@@ -45,12 +45,16 @@ def may_leave_out_flips(training: Training) -> bool:
     return flips_pairs and not training.as_published and not training.keep_misregistration
 
 
-def turning_steps(steps: Recipe) -> set[Flip]:
+def turning_steps(steps: Sequence[Step]) -> set[Flip]:
     """Return the flips after which built-in steps would draw other blurs than they do."""
     turning: set[Flip] = set()
     step: Any
-    for step in all_steps(steps):
-        if step.op == "anisotropic":
+    # Only settings are read, so that a training on stored clips needs no code of the degradations.
+    for step in steps:
+        if isinstance(step, Choice):
+            for option in step.of:
+                turning |= turning_steps(option.steps)
+        elif step.op == "anisotropic":
             turning |= _turning_ellipse(step.sigma_x, step.sigma_y, step.theta)
         elif step.op == "blur":
             kinds = [kind for kind, share in step.shares.items() if share]

@@ -110,7 +110,8 @@ def debug(root, stage):
     """Run `vsr debug` in a terminal, print `kind` at every stop, and return all that it showed."""
     terminal, inside = os.openpty()
     command = [Path(sys.executable).with_name("vsr"), "debug", stage]
-    environment = os.environ | {"STOP_IN": "1"}
+    # After an earlier test has started Ray in this process, the variable names Ray's debugger.
+    environment = os.environ | {"STOP_IN": "1", "PYTHONBREAKPOINT": ""}
     streams = {"stdin": inside, "stdout": inside, "stderr": inside}
     with subprocess.Popen(command, cwd=root, env=environment, **streams) as process:
         os.close(inside)

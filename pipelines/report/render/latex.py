@@ -89,13 +89,14 @@ class _Part:
     def fits(self) -> bool:
         """Whether it is no wider than a page."""
         widths = [_width_of_names(self.table)]
+        has_heading = len(self.metrics) > 1  # a single metric is named in the caption
         for pair in self.pairs:
-            has_heading = len(self.metrics) > 1  # a single metric is named in the caption
             columns = [_heading_lines(title) if has_heading else [] for title in self.metric_titles]
             for method in self.table.shown:
                 for column, entry in zip(columns, self.entries(method, pair), strict=False):
                     column.append(entry.text + entry.spread)
-            widths.append(max(sum(map(layout.width, columns)), layout.width(self.heading(pair))))
+            of_values = sum(map(layout.width, columns))
+            widths.append(max(of_values, layout.width(self.heading(pair))))
         return layout.fits(widths)
 
 

@@ -32,7 +32,7 @@ def cell(lines: Iterable[str]) -> str:
 
 
 def heading(lines: Iterable[str], alignment: str = "c") -> str:
-    """Escape the lines of a column's heading, and put them into one cell, with the last lowest."""
+    """Escape a heading's lines, and put them into one cell, with the last level with the row."""
     return _stacked(lines, alignment, "b")
 
 

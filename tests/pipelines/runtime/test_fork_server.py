@@ -91,13 +91,7 @@ def test_workers_are_forked_with_the_libraries_and_without_the_project(
         )
         assert "raylet" in parent
         # Servers may be killed when memory runs out: workers then start in Ray's usual way.
-        killed = servers()
-        for server in killed:
-            with suppress(psutil.NoSuchProcess):
-                server.kill()
-        psutil.wait_procs(
-            killed, timeout=5
-        )  # a dying one would take the request, and Ray asks again only after a minute
+        kill(servers())
         *_, parent = ray.get(seen.options(runtime_env={"env_vars": {"VSR_TEST": "2"}}).remote())
         assert "raylet" in parent
     assert ADDRESS not in os.environ and not folder.exists() and not servers()
@@ -152,6 +146,15 @@ def servers() -> list[psutil.Process]:
     ]
 
 
+def kill(processes: list[psutil.Process]) -> None:
+    """Kill servers, and wait for them: a dying one would still take a request."""
+    assert processes
+    for process in processes:
+        with suppress(psutil.NoSuchProcess):
+            process.kill()
+    psutil.wait_procs(processes, timeout=5)
+
+
 def test_a_server_cleans_up_after_a_killed_program(tmp_path: Path) -> None:
     code = (
         "import os, signal\n"
@@ -197,7 +200,8 @@ match sys.argv[1]:
     case "wait":
         try:
             print(os.getpid(), flush=True)
-            time.sleep(60)
+            for _ in range(600):  # Python handles a signal that comes just before a sleep after it
+                time.sleep(0.1)
         except KeyboardInterrupt:
             sys.exit(7)
 """
@@ -359,9 +363,7 @@ def test_a_module_may_have_more_threads(probe: Path) -> None:
 
 
 def test_a_module_runs_without_a_server(probe: Path) -> None:
-    (server,) = servers()
-    server.kill()
-    server.wait()
+    kill(servers())
     process = started(probe, "pass")
     assert (
         process.communicate() == (said(probe, "pass").replace("True", "False"), "")
@@ -452,10 +454,8 @@ def test_stages_share_imports_but_run_the_current_code_of_their_own_folder(tmp_p
         assert stage("one") == "False 99.0 one 30"
         assert stage("other") == "True 100.0 other 30"
         assert stage("one") == "True 99.0 one 30"
-        of_workspaces = [each for each in servers() if each.cwd().startswith(str(tmp_path))]
-        for server in of_workspaces:
-            server.kill()
-        psutil.wait_procs(of_workspaces)
+        working_in = descendants(psutil.Process.cwd)
+        kill([each for each in servers() if working_in.get(each, "").startswith(str(tmp_path))])
         assert stage("one") == "True 99.0 one 30"
 
 

@@ -105,7 +105,8 @@ path = pathlib.Path(f"working-{sys.argv[1]}")
 with translate_errors():
     try:
         path.touch()
-        time.sleep(300)
+        for _ in range(10 * 300):  # Python handles a signal that comes just before a sleep after it
+            time.sleep(0.1)
     finally:
         path.unlink()
 """

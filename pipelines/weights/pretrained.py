@@ -25,6 +25,9 @@ from pipelines.weights.files import VARIABLE, Missing, folders
 
 INDEX, CARD = "model_index.json", "README.md"
 
+_LONGEST_WAIT_SECONDS = 24 * 3600
+"""Caps `HF_HUB_ETAG_TIMEOUT`, which a mirror may set to years: httpx2 overflows beyond 24 days."""
+
 os.environ.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")
 
 
@@ -64,8 +67,10 @@ class _Place:
     def _download(self, hub: re.Match[str], name: str) -> bool:
         """Download a file of this folder, and return False if the repository has none."""
         import httpx2
-        from huggingface_hub import errors, hf_hub_download
+        from huggingface_hub import constants, errors, hf_hub_download
 
+        # The library prefers this value to the argument `etag_timeout`.
+        constants.HF_HUB_ETAG_TIMEOUT = min(constants.HF_HUB_ETAG_TIMEOUT, _LONGEST_WAIT_SECONDS)
         endpoint = os.environ.get("HF_ENDPOINT", "https://huggingface.co").rstrip("/")
         try:
             downloads.check_allowed(endpoint)

@@ -158,6 +158,11 @@ def test_a_gated_name_needs_the_users_token(hub, monkeypatch):
     assert len(pretrained.resolve("someone/sd@v1")) == 5
 
 
+def test_a_mirror_may_have_a_timeout_of_years(hub, monkeypatch):
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_ETAG_TIMEOUT", 1_500_000_000)
+    assert list(pretrained.resolve("someone/sd/vae@v1")) == ["vae"]
+
+
 def test_files_that_are_in_the_cache_are_not_downloaded(hub, saved, tmp_path):
     shutil.copytree(saved[0], tmp_path / "cache/vsr/hub/someone/sd/v1")
     assert list(pretrained.resolve("someone/sd/vae@v1")) == ["vae"] and not hub

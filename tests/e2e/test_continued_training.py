@@ -91,7 +91,9 @@ def test_no_step_is_computed_twice(tmp_path):
     set_recipe(root, iterations=100)
     said = train(KILL_AT="40")
     assert "Will be continued: net (25 of its 100 steps are done)" in said
-    assert "resuming at step 25/100" in said and not weights.exists()
+    # The kill may come before the stage has printed the lines of this log.
+    (log,) = root.glob(".vsr/work/*/progress.log")
+    assert log.read_text().startswith("resuming at step 25/100") and not weights.exists()
 
     add_clip(root, "d")
     project.run("vsr", "repro", "ingest@own")

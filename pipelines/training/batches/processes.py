@@ -14,11 +14,13 @@ import ctypes
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
+from multiprocessing.context import ForkContext, ForkProcess
 from typing import Any
 
 import numpy as np
@@ -103,7 +105,7 @@ class SampleProcesses:
     def _started(self) -> ProcessPoolExecutor:
         with self._starting:
             if self._pool is None:
-                fork = multiprocessing.get_context("fork")
+                fork = _Context()
                 remote = files.remote()
                 relay = Relay(remote) if remote else None
                 self._position = fork.RawArray(ctypes.c_char, _POSITION_BYTES)
@@ -113,6 +115,25 @@ class SampleProcesses:
                 if relay:
                     relay.serve()
             return self._pool
+
+
+class _Process(ForkProcess):
+    """A forked process that ends without running the exit handlers of its parent.
+
+    They take locks, and would wait for ever for one that another thread held during the fork.
+    """
+
+    def run(self) -> None:
+        super().run()
+        for stream in sys.stdout, sys.stderr:
+            stream.flush()
+        os._exit(0)
+
+
+class _Context(ForkContext):
+    """Makes a pool start its processes as `_Process`."""
+
+    Process = _Process
 
 
 _finish_here: Finish

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import threading
 import time
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
@@ -51,6 +53,23 @@ def test_the_training_fetches_files_for_its_processes(tmp_path, monkeypatch):
         with pytest.raises(VSRError, match="does not fit"):
             forked.map([({}, "large")])
     assert remote.asked == ["kernel", "large"]
+
+
+def test_a_process_runs_no_exit_handler_of_the_training(tmp_path, monkeypatch):
+    """That of `concurrent.futures` is one, and takes locks that may have been held at the fork."""
+    monkeypatch.setattr(threading, "_threading_atexits", [(tmp_path / "ran").touch])
+    with SampleProcesses(lambda crop: (crop, None)) as forked:
+        assert forked.map([({},)]) == [({}, None)]
+    assert not (tmp_path / "ran").exists()
+
+
+def test_what_a_process_prints_reaches_the_log(tmp_path):
+    log = tmp_path / "log"
+    with log.open("w") as stream, redirect_stdout(stream):
+        print("before")
+        with SampleProcesses(lambda crop: (crop, print("within"))) as forked:
+            forked.map([({},)])
+    assert log.read_text() == "before\nwithin\n"
 
 
 def hang(crop, until):

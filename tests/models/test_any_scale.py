@@ -57,7 +57,7 @@ def new_head(kind: str, channels: int = 3, hidden: int = 6) -> Head:
 # ---------------------------------------------------------------- positions
 
 
-@settings(deadline=None, max_examples=100)
+@settings(max_examples=100)
 @given(LENGTHS)
 def test_edges_are_exact_and_phases_distinct(lengths: Size) -> None:
     low, high = lengths
@@ -77,7 +77,7 @@ def test_edges_are_exact_and_phases_distinct(lengths: Size) -> None:
     assert len(seen) == len(found.offsets)
 
 
-@settings(deadline=None, max_examples=100)
+@settings(max_examples=100)
 @given(LENGTHS)
 def test_neighbours_are_exact(lengths: Size) -> None:
     low, high = lengths
@@ -213,7 +213,7 @@ def test_heads_are_the_plain_ones(kind: str, size: Size) -> None:
         np.testing.assert_allclose(one[defined], expected[defined], atol=1e-7)
 
 
-@settings(deadline=None, max_examples=15)
+@settings(max_examples=15)
 @given(
     LENGTHS.filter(lambda x: x[1] <= 24),
     LENGTHS.filter(lambda x: x[1] <= 24),
@@ -489,7 +489,7 @@ def matlab_axis(line: np.ndarray, length: int) -> np.ndarray:
 
 
 @pytest.mark.slow
-@settings(deadline=None, max_examples=40)
+@settings(max_examples=40)
 @given(st.integers(1, 15), st.integers(1, 15), st.integers(1, 24), st.integers(1, 24))
 def test_resizing_to_a_size_is_matlabs(height: int, width: int, rows: int, columns: int) -> None:
     image = np.random.default_rng(height).random((height, width))

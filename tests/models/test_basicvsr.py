@@ -122,7 +122,7 @@ def test_spynet_stays_in_single_precision_under_autocast() -> None:
 # ---------------------------------------------------------------- warping
 
 
-@settings(deadline=None, max_examples=30)
+@settings(max_examples=30)
 @given(st.integers(-4, 4), st.integers(-4, 4), st.sampled_from(["zeros", "border"]))
 def test_warp_by_whole_pixels_shifts(dx: int, dy: int, padding: str) -> None:
     x = torch.rand(2, 3, 9, 12, dtype=torch.float64)

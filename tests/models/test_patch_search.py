@@ -74,7 +74,7 @@ def test_twins_find_each_other() -> None:
 
 
 @given(count=st.integers(2, 300), batch=st.integers(1, 3), seed=st.integers(0, 9))
-@settings(deadline=None, max_examples=40)
+@settings(max_examples=40)
 def test_every_patch_finds_another(count: int, batch: int, seed: int) -> None:
     torch.manual_seed(seed)
     layer = PatchSearch(2, 2)
@@ -94,7 +94,6 @@ def test_a_single_patch_finds_itself() -> None:
 
 
 @given(st.integers(1, 20), st.integers(0, 60), st.booleans())
-@settings(deadline=None)
 def test_lines_hold_every_pixel_once(length: int, more: int, apart: bool) -> None:
     size = length + more
     found, order = group_axis(axis(length, size), apart)

@@ -7,7 +7,7 @@ import math
 import numpy as np
 import pytest
 import torch
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from models.common.resize import imresize, weight_matrix
@@ -47,7 +47,7 @@ def matlab(image: np.ndarray, scale: float) -> np.ndarray:
     return np.apply_along_axis(matlab_axis, 1, rows, scale)
 
 
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(st.integers(1, 21), st.integers(1, 21), SCALES, st.integers(0, 99))
 def test_is_matlabs(height: int, width: int, scale: float, seed: int) -> None:
     image = np.random.default_rng(seed).random((height, width))
@@ -70,15 +70,15 @@ def test_large_sides_are_cut_into_blocks_without_a_seam() -> None:
         np.testing.assert_allclose(tall[:, 0].numpy(), expected, atol=1e-12)
 
 
-@settings(deadline=None, max_examples=40)
+@settings(max_examples=40)
 @given(st.integers(1, 60), SCALES)
+@example(50, 1.1)  # as floats, their product is just above 55, so there are 56 outputs
 def test_weights_sum_to_one_and_are_symmetric(size: int, scale: float) -> None:
     matrix = weight_matrix(size, scale)
     assert matrix.shape == (math.ceil(size * scale), size)
     np.testing.assert_allclose(matrix.sum(axis=1), 1, atol=1e-12)
-    if math.isclose(
-        size * scale, round(size * scale)
-    ):  # else the output's pixels reach beyond one end
+    beyond_the_end = len(matrix) - size * scale  # in output pixels
+    if beyond_the_end < 1e-12:
         np.testing.assert_allclose(matrix, matrix[::-1, ::-1], atol=1e-9)
 
 

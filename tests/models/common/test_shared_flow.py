@@ -45,7 +45,7 @@ def test_every_pair_is_estimated_once() -> None:
     assert [pairs for *_, pairs in by_pass(torch.arange(90.0)[None], 30, 5)] == [29, 20, 20, 20]
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(
     st.lists(st.integers(0, 2), min_size=2, max_size=40),
     st.integers(2, 12),

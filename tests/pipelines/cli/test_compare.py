@@ -295,7 +295,7 @@ def test_the_terminal_shows_values_differences_verdicts_and_cost(
     )
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=30)
 @given(
     st.lists(
         st.tuples(st.floats(0, 100), st.floats(0, 100)).map(

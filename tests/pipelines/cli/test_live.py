@@ -178,7 +178,7 @@ def test_frames_arrive_with_the_stated_delay_and_are_released(name: str) -> None
     assert waited[0] == passes.first and max(waited[passes.first + 1 :]) == passes.delay
 
 
-@settings(deadline=None, max_examples=100)
+@settings(max_examples=100)
 @given(st.integers(1, 40), st.integers(1, 6), st.integers(0, 4))
 def test_passes_of_a_stream_equal_those_of_a_clip(count: int, given_: int, overlap: int) -> None:
     window = given_ + 2 * overlap

@@ -244,7 +244,7 @@ def test_albedo_rounds_half_up(value: float, level: int) -> None:
     assert (gbuffers.read(npz(buffers), "a.npz")["albedo"] == level).all()
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=40)
 @given(st.data())
 def test_any_finite_buffers_survive_both_files(draw: st.DataObject) -> None:
     height, width = draw.draw(st.integers(1, 12)), draw.draw(st.integers(1, 12))
@@ -390,7 +390,7 @@ def test_truncated_files(name: str) -> None:
         refused(content[:length], name, "damaged or cut short")
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150)
 @given(st.booleans(), st.floats(0, 1, exclude_max=True), st.integers(1, 255))
 def test_a_changed_byte_raises_a_vsr_error_or_nothing(
     as_exr: bool, where: float, change: int

@@ -55,7 +55,8 @@ def read(clip: SourceClip) -> list[Frame]:
 
 
 @settings(
-    max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+    max_examples=20,
+    suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture],
 )
 @given(st.integers(1, 30), st.integers(1, 30), st.integers(0, 2**32 - 1))
 def test_png_round_trip(tmp_path: Path, height: int, width: int, seed: int) -> None:

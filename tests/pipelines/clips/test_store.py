@@ -50,7 +50,7 @@ def _digests(folder: Path) -> dict[str, str]:
 
 
 @pytest.mark.slow
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=25)
 @given(
     clips=st.lists(
         st.tuples(

@@ -67,7 +67,7 @@ def reference(frame: np.ndarray, scale: Scale) -> np.ndarray:
     return slow_bicubic(rows.swapaxes(0, 1), width, cropped.shape[1] / width).swapaxes(0, 1)
 
 
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=25)
 @given(
     st.integers(1, 40),
     st.integers(1, 40),
@@ -88,7 +88,7 @@ def test_bicubic_is_the_rounded_reference(height: int, width: int, scale: Scale,
     assert np.abs(out - np.clip(exact, 0, 255)).max() <= 0.5 + 1e-9
 
 
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=20)
 @given(
     st.integers(4, 60),
     st.integers(4, 60),

@@ -52,7 +52,7 @@ def random_clip(*shape: int, seed: int = 0) -> torch.Tensor:
     return torch.from_numpy(np.random.default_rng(seed).uniform(0, 255, shape))
 
 
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(st.data())
 def test_correlate_is_the_sum_written_out(data: st.DataObject) -> None:
     stride = data.draw(st.integers(1, 4))
@@ -88,7 +88,7 @@ def test_correlate_is_scipys(border: filtering.Border, size: int) -> None:
     np.testing.assert_allclose(found[0, 0].numpy(), expected, rtol=1e-12)
 
 
-@settings(deadline=None, max_examples=40)
+@settings(max_examples=40)
 @given(st.data())
 def test_bd_is_the_published_kernel_written_out(data: st.DataObject) -> None:
     scale, sigma = (
@@ -275,7 +275,7 @@ CLIP_FILTERS: dict[str, Callable[[torch.Tensor], torch.Tensor]] = {
 }
 
 
-@settings(deadline=None, max_examples=20)
+@settings(max_examples=20)
 @given(
     st.integers(4, 70), st.integers(4, 70), st.integers(2, 6), st.sampled_from(sorted(CLIP_FILTERS))
 )

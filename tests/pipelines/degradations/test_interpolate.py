@@ -46,7 +46,7 @@ def noise(*shape: int, seed: int = 0) -> np.ndarray:
 
 
 @pytest.mark.parametrize("mode", MODES)
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(SIDE, SIDE, SIDE, SIDE, st.integers(1, 3), st.integers(0, 99))
 def test_is_its_definition(
     mode: str, height: int, width: int, tall: int, wide: int, count: int, seed: int

@@ -62,7 +62,7 @@ def test_tables_are_libjpegs() -> None:
             assert table.ravel().tolist() == list(tables[index])
 
 
-@settings(deadline=None, max_examples=150)
+@settings(max_examples=150)
 @given(
     st.integers(1, 40),
     st.integers(1, 40),
@@ -119,7 +119,7 @@ def test_quality_raises_psnr() -> None:
     assert values == sorted(values) and values[0] < 24 and values[-1] > 34
 
 
-@settings(deadline=None, max_examples=30)
+@settings(max_examples=30)
 @given(
     st.lists(st.integers(0, 255), min_size=3, max_size=3),
     st.integers(1, 100),
@@ -137,7 +137,7 @@ def test_constant_frames_stay_constant(
     np.testing.assert_array_equal(ours(grey, 100), grey)
 
 
-@settings(deadline=None, max_examples=20)
+@settings(max_examples=20)
 @given(
     st.integers(1, 4),
     st.integers(1, 40),

@@ -51,7 +51,7 @@ def sampled_covariance(sigma: np.ndarray, phase: np.ndarray) -> np.ndarray:
     return second / total
 
 
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(
     st.integers(1, 15),
     st.floats(0.2, 5),
@@ -86,7 +86,7 @@ def test_formulas(
             np.testing.assert_allclose(kernel.numpy(), values / values.sum(), rtol=1e-7, atol=1e-12)
 
 
-@settings(deadline=None, max_examples=40)
+@settings(max_examples=40)
 @given(st.integers(1, 21), st.floats(0.2, 5), st.floats(0.5, 4))
 def test_isotropic_kinds_look_at_one_sigma_and_no_angle(
     size: int, sigma: float, beta: float
@@ -105,7 +105,7 @@ def test_generalised_with_beta_one_is_the_gaussian() -> None:
     )
 
 
-@settings(deadline=None, max_examples=100)
+@settings(max_examples=100)
 @given(st.integers(3, 31), st.floats(0.01, 9), st.floats(0.01, 9), THETA, HALVES, HALVES)
 def test_centre_of_mass_is_exact(
     size: int, sigma_x: float, sigma_y: float, theta: float, dx: float, dy: float
@@ -115,7 +115,7 @@ def test_centre_of_mass_is_exact(
     np.testing.assert_allclose(moments(kernel)[0], (dx, dy), atol=1e-12)
 
 
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(st.floats(0.3, 2.5), st.floats(0.3, 2.5), THETA, HALVES, HALVES, st.booleans())
 def test_covariance_is_that_of_a_sampled_gaussian(
     sigma_x: float, sigma_y: float, theta: float, dx: float, dy: float, even: bool
@@ -128,7 +128,7 @@ def test_covariance_is_that_of_a_sampled_gaussian(
     )
 
 
-@settings(deadline=None, max_examples=100)
+@settings(max_examples=100)
 @given(st.data())
 def test_covariance_is_what_was_asked_for(data: st.DataObject) -> None:
     size = data.draw(st.integers(9, 41))

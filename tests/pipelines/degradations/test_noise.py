@@ -146,7 +146,7 @@ def test_gaussian_follows_its_law(grey: bool) -> None:
     np.testing.assert_allclose(across, same, atol=4.5 / 300)
 
 
-@settings(deadline=None, max_examples=30)
+@settings(max_examples=30)
 @given(st.integers(0, 255), st.sampled_from([1, 2, 8, 64, 256]), st.integers(0, 99))
 def test_draws_are_the_quantiles_of_poisson(level: int, counts_per_white: int, seed: int) -> None:
     words = torch.from_numpy(np.random.default_rng(seed).integers(0, 2**32, (1, 40, 32)))
@@ -227,7 +227,7 @@ def test_grey_poisson_is_drawn_for_the_luma() -> None:
 
 @OPS
 @GREY
-@settings(deadline=None, max_examples=15)
+@settings(max_examples=15)
 @given(st.integers(1, 4), st.integers(1, 23), st.integers(1, 23), st.integers(0, 2**64 - 1))
 def test_frames_alone_are_frames_together(
     op: Op, grey: bool, count: int, height: int, width: int, seed: int

@@ -235,7 +235,6 @@ def any_recipe(draw_: st.DrawFn) -> list[dict[str, Any]]:
 
 @settings(
     max_examples=60,
-    deadline=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
 )
 @given(any_recipe(), st.integers(1, 6), st.integers(5, 33), st.integers(5, 33), st.text(max_size=5))

@@ -53,7 +53,7 @@ def test_the_published_setting_is_opencvs() -> None:
     )
 
 
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(
     st.integers(1, 150),
     st.integers(1, 30),
@@ -94,7 +94,7 @@ def test_an_edge_is_steeper_and_stays_in_range() -> None:
     np.testing.assert_allclose(sharp[50, [0, -1]], frame[50, [0, -1]], atol=1e-6)
 
 
-@settings(deadline=None, max_examples=20)
+@settings(max_examples=20)
 @given(st.integers(1, 3), st.integers(1, 140), st.integers(1, 140))
 def test_frames_alone_are_frames_together(count: int, height: int, width: int) -> None:
     clip = torch.from_numpy(

@@ -119,7 +119,7 @@ def columns(forward: np.ndarray, backward: np.ndarray, hidden: np.ndarray) -> Fr
 # ---------------------------------------------------------------- the columns
 
 
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=25)
 @given(st.integers(0, 2**32 - 1))
 def test_occlusion_is_its_formula(seed: int) -> None:
     rng = np.random.default_rng(seed)

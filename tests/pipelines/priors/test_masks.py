@@ -66,7 +66,7 @@ def photograph(height: int = 47, width: int = 64) -> np.ndarray:
 # ---------------------------------------------------------------- what is kept, in which order
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(st.integers(0, 8), st.integers(1, 9), st.integers(0, 2**32 - 1))
 def test_largest_is_a_plain_sort(candidates: int, count: int, seed: int) -> None:
     """By area, then by the pixels themselves, read row by row, then by the score."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from pipelines.evaluation.results import Cell, ClipScores, Scores
@@ -302,7 +302,6 @@ def test_a_protocol_that_was_not_scored_is_not_comparable() -> None:
     assert comparable(whole)[0]
 
 
-@settings(deadline=None)
 @given(st.sampled_from(["2", "3", "4", "8", "2.5", "3.5", "12"]))
 def test_every_scale_of_bi_is_one_convention(scale: str) -> None:
     assert comparable(_cell(**CLOSED, degradation=f"bi_x{scale.replace('.', '_')}"))[0]

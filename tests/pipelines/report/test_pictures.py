@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from matplotlib.figure import Figure
 from PIL import Image
@@ -54,7 +54,6 @@ def test_the_window_is_where_the_pictures_differ_most() -> None:
     assert pictures.busiest_window(same, 40) == (0, 0)
 
 
-@settings(deadline=None)
 @given(st.integers(1, 9), st.integers(1, 9), st.integers(1, 5))
 def test_enlarging_repeats_pixels(height: int, width: int, times: int) -> None:
     small = np.arange(height * width * 3, dtype=np.uint8).reshape(height, width, 3)
@@ -159,7 +158,6 @@ def test_pictures_and_videos_keep_to_their_room(tmp_path: Path) -> None:
     assert text.count("<video") == 2 and "data:video/mp4;base64" in text
 
 
-@settings(deadline=None)
 @given(st.integers(1, 400), st.integers(1, 60), st.data())
 def test_a_region_lies_inside_and_holds_its_window(
     whole: int, side: int, data: st.DataObject
@@ -232,7 +230,6 @@ def test_the_best_points_of_a_crowd_are_labelled(inverted, best):
     assert len(names) < len(crowd)
 
 
-@settings(deadline=None)
 @given(st.lists(st.floats(0, 1), min_size=1, max_size=8), st.floats(0.01, 0.12))
 def test_names_beside_lines_keep_apart_and_in_order(places: list[float], gap: float) -> None:
     moved = charts.spread(places, gap)

@@ -17,7 +17,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from PIL import Image
 from rich.console import Console
@@ -49,7 +49,6 @@ def results(tmp_path: Path) -> Path:
 # ---------------------------------------------------------------- tables
 
 
-@settings(deadline=None)
 @given(
     st.lists(
         st.none() | st.sampled_from([20.0, 20.001, 20.004, 20.006, 21.0, 22.5, float("inf")]),

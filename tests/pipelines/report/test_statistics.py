@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 import scipy.stats
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from pipelines.evaluation.results import Cell
@@ -34,7 +34,6 @@ def _clips(values: list[float]) -> dict[str, float]:
     return {f"{index:03d}": value for index, value in enumerate(values)}
 
 
-@settings(deadline=None)
 @given(VALUES)
 def test_the_interval_is_that_of_the_paired_t_test(values: list[tuple[float, float]]) -> None:
     one, other = map(list, zip(*values, strict=True))
@@ -54,7 +53,6 @@ def test_the_interval_in_closed_form() -> None:
     assert (found.mean, found.low, found.high) == pytest.approx((2, 2 - half, 2 + half))
 
 
-@settings(deadline=None)
 @given(VALUES, st.floats(-50, 50))
 def test_differences_turn_and_shift_with_the_sides(
     values: list[tuple[float, float]], gain: float
@@ -71,7 +69,6 @@ def test_differences_turn_and_shift_with_the_sides(
     assert forth.low <= forth.mean <= forth.high
 
 
-@settings(deadline=None)
 @given(VALUES)
 def test_a_method_is_not_distinguishable_from_itself(values: list[tuple[float, float]]) -> None:
     same = _clips([value for value, _ in values])
@@ -152,7 +149,6 @@ def test_intervals_cover_the_truth_as_often_as_they_say(clips: int) -> None:
 # ---------------------------------------------------------------- seeds
 
 
-@settings(deadline=None)
 @given(st.lists(st.floats(-1e3, 1e3), min_size=2, max_size=20))
 def test_the_spread_is_that_of_a_sample(values: list[float]) -> None:
     found = spread(values)

@@ -56,7 +56,7 @@ def test_passes_give_every_interpolated_frame_once(time_scale):
 
 
 @pytest.mark.slow
-@settings(deadline=None, max_examples=150)
+@settings(max_examples=150)
 @given(st.integers(1, 60), st.integers(1, 12), st.integers(0, 5))
 def test_every_frame_is_restored_once_in_a_full_pass(count: int, window: int, overlap: int) -> None:
     if window <= 2 * overlap:
@@ -68,7 +68,7 @@ def test_every_frame_is_restored_once_in_a_full_pass(count: int, window: int, ov
     assert all(frames == list(range(frames[0], frames[-1] + 1)) for frames in network.passes)
 
 
-@settings(deadline=None, max_examples=150)
+@settings(max_examples=150)
 @given(st.integers(1, 60), st.integers(1, 12), st.integers(0, 5))
 def test_frames_at_inner_edges_are_dropped(count: int, window: int, overlap: int) -> None:
     window += 2 * overlap

@@ -57,7 +57,7 @@ def alike(ours: list[np.ndarray], theirs: list[np.ndarray]) -> None:
 
 
 @pytest.mark.slow
-@settings(deadline=None, max_examples=300)
+@settings(max_examples=300)
 @given(
     st.integers(1, 300),
     st.fractions(min_value=1, max_value=8, max_denominator=5),

@@ -46,7 +46,7 @@ def placed(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
     return store(folder / "hr", large), store(folder / "lr", small)
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=50)
 @given(step=st.integers(0, 10**6), index=st.integers(0, 63), seed=st.integers(-5, 10**12))
 def test_pair_crops_are_windows_of_both_stores(
     placed: tuple[Store, Store], step: int, index: int, seed: int

@@ -112,7 +112,7 @@ class Nested(models.Network):
         self.gain = nn.Parameter(torch.zeros(1))
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=100)
 @given(
     chosen=st.dictionaries(
         st.sampled_from(["", "seem.", "seem.fr.", "seem.fr.weight", "fusion.", "fusion", "gain"]),
@@ -207,7 +207,7 @@ def test_frozen_parameters_have_no_gradient(hr: Store, lr: Store, masks: Store) 
 # ---------------------------------------------------------------- masks
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=40)
 @given(step=st.integers(0, 1000), index=st.integers(0, 7), seed=st.integers(0, 100))
 def test_masks_are_cropped_and_turned_with_their_frames(
     hr: Store, lr: Store, masks: Store, step: int, index: int, seed: int

@@ -69,7 +69,7 @@ class Enlarged(models.Network):
         return self.gain * imresize_to(clip, size)
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(
     step=st.integers(0, 10**6),
     seed=st.integers(0, 10**12),
@@ -133,7 +133,7 @@ def test_hr_crops_are_windows_of_the_clips(hr: Store) -> None:
         assert found
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=30)
 @given(step=st.integers(0, 10**4))
 def test_lr_clips_equal_those_of_the_degradation(hr: Store, step: int) -> None:
     """Bit-identical for all drawn scales."""

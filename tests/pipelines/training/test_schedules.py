@@ -25,7 +25,7 @@ def test_cosine_is_its_closed_form() -> None:
         reference.step()
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=30)
 @given(
     periods=st.lists(st.tuples(st.integers(1, 12), st.floats(0.05, 1)), min_size=1, max_size=4),
     factor=st.sampled_from([1.0, 0.125]),

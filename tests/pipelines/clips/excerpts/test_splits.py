@@ -77,7 +77,7 @@ def test_a_named_video_keeps_its_split():
     assert split_of == {"a@000000": "train", "b@000000": "test", "b@000010": "test"}
 
 
-@settings(derandomize=True, max_examples=50)
+@settings(max_examples=50)
 @given(st.dictionaries(st.text("abc_", min_size=1, max_size=3), st.integers(3, 9), min_size=4))
 def test_a_new_video_moves_no_excerpt(counts):
     *old, new = videos(**counts)

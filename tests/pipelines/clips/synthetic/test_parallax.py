@@ -392,7 +392,7 @@ def test_a_whip_is_fast_and_fits_the_store() -> None:
     assert turn * 0.9 * 3840 < 100
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=50)
 @given(
     st.floats(0.2, 2),
     st.floats(0.2, 2),

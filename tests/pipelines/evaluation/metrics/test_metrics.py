@@ -34,7 +34,7 @@ def noisy(seed: int, height: int, width: int, amount: int) -> tuple[np.ndarray, 
     return restored.astype(np.uint8), truth.astype(np.uint8)
 
 
-@settings(deadline=None, max_examples=25)
+@settings(max_examples=25)
 @given(st.integers(0, 99), st.integers(11, 40), st.integers(11, 40), st.integers(0, 90))
 def test_ssim_is_scikit_images(seed: int, height: int, width: int, amount: int) -> None:
     restored, truth = noisy(seed, height, width, amount)
@@ -121,7 +121,7 @@ def slow_ms_ssim(x: np.ndarray, y: np.ndarray) -> float:
     return float(value * max(structural_similarity(x, y, channel_axis=2, **SAME), 0) ** 0.1333)
 
 
-@settings(deadline=None, max_examples=6)
+@settings(max_examples=6)
 @given(
     st.integers(0, 99),
     st.integers(176, 200),

@@ -117,7 +117,7 @@ def slow_niqe(grey: np.ndarray, model: Pristine) -> float:
     return float(np.sqrt(away @ np.linalg.inv((model.covariance + np.cov(values_.T)) / 2) @ away))
 
 
-@settings(deadline=None, max_examples=3)
+@settings(max_examples=3)
 @given(st.integers(0, 99), st.integers(96, 130), st.integers(192, 230))
 def test_a_slow_second_implementation(seed: int, height: int, width: int) -> None:
     grey, model = textured(seed, height, width), some_model(seed)

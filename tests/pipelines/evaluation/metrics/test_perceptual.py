@@ -271,7 +271,7 @@ def clips_of(
     return found
 
 
-@settings(deadline=None, max_examples=30)
+@settings(max_examples=30)
 @given(
     st.integers(0, 99),
     st.integers(2, 60),

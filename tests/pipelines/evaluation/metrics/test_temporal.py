@@ -124,7 +124,7 @@ def flickering(frames: list[np.ndarray], levels: int) -> list[np.ndarray]:
 # ---------------------------------------------------------------- warping error
 
 
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=25)
 @given(st.integers(0, 2**32 - 1))
 def test_warping_error_is_its_formula(seed: int) -> None:
     rng = np.random.default_rng(seed)
@@ -144,7 +144,7 @@ def test_warping_error_is_its_formula(seed: int) -> None:
 
 
 @given(st.integers(-7, 7), st.integers(-7, 7))
-@settings(max_examples=10, deadline=None)
+@settings(max_examples=10)
 def test_whole_pixel_motion_leaves_no_error(dx: int, dy: int) -> None:
     one, two = real(moving(dx, dy, 2, 30, 40))
     hidden = np.ones((30, 40), bool)
@@ -289,7 +289,7 @@ def test_raft_comes_near_the_exact_flow(raft: None) -> None:
 # ---------------------------------------------------------------- tOF
 
 
-@settings(max_examples=10, deadline=None)
+@settings(max_examples=10)
 @given(st.integers(0, 2**32 - 1))
 def test_tof_is_its_formula(seed: int) -> None:
     rng = np.random.default_rng(seed)
@@ -369,7 +369,7 @@ def test_names_say_the_flow() -> None:
 # ---------------------------------------------------------------- profiles
 
 
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=20)
 @given(st.integers(0, 2**32 - 1))
 def test_the_most_active_row_changes_most(seed: int) -> None:
     rng = np.random.default_rng(seed)

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from rich.console import Console
 
@@ -312,7 +312,6 @@ def test_names_are_whole_in_the_table_of_a_terminal(tmp_path: Path, width: int) 
 # ---------------------------------------------------------------- the summary
 
 
-@settings(deadline=None)
 @given(st.data())
 def test_the_time_is_between_the_bounds_of_any_schedule(data: st.DataObject) -> None:
     """At most the total time, at least every chain of dependencies and an even share; exactly the

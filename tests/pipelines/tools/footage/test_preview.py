@@ -121,7 +121,7 @@ def test_numbers_keep_three_digits(value: float) -> None:
 # ---------------------------------------------------------------- text
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(st.text(max_size=120), st.integers(40, 500))
 def test_wrapped_text_is_whole_and_fits(text: str, width: int) -> None:
     font = preview._font(17, False)
@@ -138,7 +138,7 @@ def test_text_breaks_between_items_first() -> None:
     assert [item for line in lines for item in line.split("  ")] == text.split("  ")
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=30)
 @given(st.text(max_size=80), st.sampled_from([17, 20, 28]), st.booleans())
 @example("0000000000000000000   0", 28, False)
 @example("0000000000000000000  \u00a00", 28, False)
@@ -163,7 +163,7 @@ def test_letters_of_captions_are_in_the_font() -> None:
 
 
 @pytest.mark.slow
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=25)
 @given(
     st.integers(1, 20),
     st.integers(1, 150),
@@ -257,7 +257,7 @@ def test_same_input_same_bytes(tmp_path: Path) -> None:
 # ---------------------------------------------------------------- what the pictures show
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=30)
 @given(st.integers(1, 60), st.integers(1, 60), st.integers(0, 2**32 - 1))
 def test_the_region_has_most_detail(height: int, width: int, seed: int) -> None:
     frame = np.random.default_rng(seed).integers(0, 256, (height, width, 3), np.uint8)

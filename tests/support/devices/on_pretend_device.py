@@ -88,10 +88,10 @@ class Noise:
         )
 
 
-def _create(name: str, **options: Any) -> Network:
+def _create(name: str, gain: float = 1.0, **options: Any) -> Network:
     torch.manual_seed(0)
     network = _of_spandrel() if name == "image" else models.create(name, **TINY[name], **options)
-    liven(network)
+    liven(network, gain=gain)
     return network
 
 
@@ -157,7 +157,9 @@ def train(name: str, profile: str) -> tuple[int, float]:
     options = {
         key: value for key, value in published.options.items() if key in ("stage", "predicts")
     }
-    network = _create(name, **options)
+    # With larger weights, a state that is rehearsed over many frames grows until it may overflow.
+    create = partial(_create, name, gain=0.2, **options)
+    network = create()
     terms = [loss for loss in published.training.losses if loss.kind != "perceptual"]
     length = network.window or max(2, network.min_frames)
     chosen = training(
@@ -167,9 +169,7 @@ def train(name: str, profile: str) -> tuple[int, float]:
         recompute=published.training.recompute,
         **TWO_STEPS,
     )
-    return _train_and_resume(
-        lambda: Restoration(_create(name, **options), chosen, Noise(network, length)), chosen
-    )  # type: ignore[arg-type]
+    return _train_and_resume(lambda: Restoration(create(), chosen, Noise(network, length)), chosen)  # type: ignore[arg-type]
 
 
 def train_pretrained(name: str, folder: Path) -> tuple[int, float]:

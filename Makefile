@@ -4,7 +4,7 @@
 # make test-slow the other tests, and a job on a local cluster
 # make test-cluster a job on separate hosts, as root; FORM=long adds real footage and outages
 # make test-papers the studies of paper size as trials, on miniatures of their data; it takes hours
-# make test-long the long forms of tests
+# make test-long the tests and cases that take too long for CI
 # make chaos     a small run repeated under random kills, damaged files and S3 responses, and faults after a training
 # make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables

@@ -95,6 +95,7 @@ def trained(project):
     return set(re.findall(r"\[train@(\w+)\] done", said)), said
 
 
+@pytest.mark.long
 def test_an_edit_trains_only_what_it_adds(project):
     write(project, methods=["mine"])
     project.run("vsr", "repro", "-j", "2")

@@ -313,6 +313,7 @@ def test_an_error_names_the_log_with_its_traceback(project):
     assert re.search(r'tiny.py", line \d+, in forward', log)
 
 
+@pytest.mark.long
 def test_a_project_is_renamed_extended_debugged_and_merged(project):
     rename_and_add_a_test_clip(project)
     stop_at_a_breakpoint(project)

@@ -87,6 +87,7 @@ def test_the_study_for_gpus_has_long_excerpts_and_says_its_disk_space(videos, tm
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_excerpts_stay_on_any_workers_and_when_a_video_is_added(videos, tmp_path):
     run(tmp_path, "vsr", "init", "study", "--footage", "videos")
     root = tmp_path / "study"

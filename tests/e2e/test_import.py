@@ -99,6 +99,7 @@ def from_git(tmp_path_factory):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("source", "imports", "own"),
     [

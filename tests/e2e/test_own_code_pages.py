@@ -31,6 +31,7 @@ def add(file, entries):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_every_piece_runs_in_the_stage_check(tmp_path):
     """That stage gives each piece random frames, and trains each network for a step."""
     project = workspace(tmp_path / "mine", dict(examples("python")))

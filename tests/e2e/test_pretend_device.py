@@ -76,6 +76,7 @@ def test_no_network_is_left_out() -> None:
     }  # which have no training
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("name", "profile"), [case(*pair) for pair in recipes()])
 def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> None:
     recipe = recipes()[name, profile]

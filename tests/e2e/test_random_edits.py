@@ -206,6 +206,7 @@ def new(tmp_path_factory, empty):
     return NewWorkspaces(tmp_path_factory, empty)
 
 
+@pytest.mark.long
 def test_each_edit_outdates_what_uses_it_and_the_check_notices_a_missing_mark(
     tmp_path, new, monkeypatch
 ):

@@ -27,15 +27,13 @@ tests:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize(
-    "names",
-    [["HAT"], pytest.param(list(spandrel_profiles.OPTIONS), marks=pytest.mark.long)],
-    ids=["one", "all"],
-)
-def test_profiles_give_scores_and_the_frames_of_the_plain_modules(names, tmp_path):
+def test_profiles_give_scores_and_the_frames_of_the_plain_modules(tmp_path):
     pytest.importorskip("spandrel")
-    methods = {f"their_{name.lower().replace('.', '_')}": name for name in names}
+    methods = {
+        f"their_{name.lower().replace('.', '_')}": name for name in spandrel_profiles.OPTIONS
+    }
     experiment = {"profile": "small", "corpus": "own", "degradation": "bi_x4"}
     experiment |= {"prior": "none", "start": "scratch", "overlaps": ["own"]}
     experiments = {method: {"method": method, **experiment} for method in methods}

@@ -246,6 +246,7 @@ def coverage(viewers, clips, spread, rate):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_intervals_cover_the_truth_if_one_method_wins_nearly_always():
     assert min(coverage(10, 4, 0.3, 0.97)) >= 0.92
 

@@ -9,6 +9,7 @@ from pipelines.restoring.cost import cost
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("method", table().methods)
 def test_larger_frames_cost_more(method):
     shipped = weights.find(table().methods[method].small.weights)

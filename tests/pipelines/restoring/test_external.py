@@ -243,6 +243,7 @@ def test_clips_that_were_wrongly_paired_are_refused_unless_they_are_trusted(tmp_
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_pairs_results_and_a_command_in_one_table(tmp_path):
     rng = np.random.default_rng(0)

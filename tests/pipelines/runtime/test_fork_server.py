@@ -38,6 +38,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.long
 def test_workers_are_forked_with_the_libraries_and_without_the_project(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -360,6 +360,7 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(1500)
 def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -> None:
     """A job is submitted, left running and followed again; afterwards nothing is left to run here."""
@@ -520,6 +521,7 @@ def test_a_checkout_sends_what_its_wheel_has(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_sent_package_plans_a_comparison_without_being_installed(tmp_path: Path) -> None:
     project = workspace(tmp_path / "study", {})
     project.run("vsr", "add", "papers")

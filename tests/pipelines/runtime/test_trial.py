@@ -69,6 +69,7 @@ def test_a_training_grows_with_its_steps_and_validations():
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_a_trial_reaches_the_report_forecasts_and_leaves_nothing(tmp_path):
     def large(tree):

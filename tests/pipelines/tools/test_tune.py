@@ -73,6 +73,7 @@ def _only_shipped_weights(monkeypatch, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_from_a_clip_to_its_best_network_with_an_interruption(clip, empty, tmp_path):
     command, root = [VSR, "tune", clip, "out", "--minutes", "0.03"], tmp_path / "out"

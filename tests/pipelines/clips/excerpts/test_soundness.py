@@ -97,6 +97,7 @@ def test_a_tiny_video_among_larger_ones_is_left_out(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("factor", [1, 2, 4])
 @pytest.mark.parametrize("name", ["calendar", "city", "foliage", "walk"])
 def test_vid4_is_sound_unless_it_is_upscaled(name, factor, shared_data, tmp_path):

@@ -126,6 +126,7 @@ def test_a_value_that_an_unpatched_dvc_loses_is_refused(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("source", ["../clips", "clips"])
 def test_a_temporary_experiment_reads_footage_that_git_does_not_track(source, tmp_path):
     project = workspace(tmp_path / "mine", corpora=footage(source))

@@ -122,6 +122,7 @@ def check_that_a_pool_leaves_its_cores(monkeypatch, folder):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @without_gpu
 def test_a_cluster_whose_gpu_comes_late(
     caplog, head: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

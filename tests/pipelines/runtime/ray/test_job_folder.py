@@ -14,6 +14,7 @@ from tests.support.project import TRAIN, smallest, wait_for, workspace
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_stopped_job_resumes_in_another_folder(tmp_path):
     """Ray ends a job by SIGTERM. The lab has the same test with Ray's own commands."""
     project = workspace(tmp_path / "study", {})

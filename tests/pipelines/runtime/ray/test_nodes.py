@@ -101,10 +101,11 @@ def drive(folder: Path) -> None:
         )
 
 
+@pytest.mark.long
 @blind
 @pytest.mark.timeout(1200)
 def test_workers_that_see_no_disk_of_the_driver(tmp_path: Path) -> None:
-    """Short form: what a store is made of, and what a training learns, is as on one node."""
+    """What a store is made of, and what a training learns, is as on one node."""
     hr = moving.hr_store(tmp_path / "hr")
     (tmp_path / "networks").mkdir()
     imports = "from models.basicvsr import BasicVSR\nfrom models.common.registry import register\n"

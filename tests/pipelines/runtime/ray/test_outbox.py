@@ -45,6 +45,7 @@ def stopping(folder: Path, group: int) -> Stopping:
     return task
 
 
+@pytest.mark.long
 def test_a_training_outlives_its_server(
     cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -554,6 +554,7 @@ def test_an_interruption_ends_the_stages_that_run(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_next_command_waits_for_the_stages_of_a_killed_one(
     root: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -250,6 +250,7 @@ def styles(page, selector: str, name: str) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr, monkeypatch):
     params = study(mine={"metrics": ["psnr"]}, unrun={"metrics": ["psnr"], "methods": ["rdg_lite"]})
     colour_of = {name: as_css(colour) for name, colour in colours.of_methods(params).items()}

@@ -268,6 +268,7 @@ def lose_a_node(folder):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_file_is_the_same_when_a_node_is_killed(tmp_path, monkeypatch):
     monkeypatch.undo()
     video.encode(moving(400, 16, 16), tmp_path / "in.mp4", 25)

@@ -236,6 +236,7 @@ def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
     root = unpack("8eaa72e", tmp_path)
     splits = held_out.read(root, "own")
@@ -259,7 +260,7 @@ def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.sampled(2)
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("lines", "reason"),
     [
@@ -374,6 +375,7 @@ def test_a_training_whose_masks_were_made_anew_stays_outdated(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_profile_that_only_gains_as_published_keeps_its_training(tmp_path):
     root = unpack("948ef3a", tmp_path)
     edit(root / "recipes/methods.yaml", "least: {options", "least: {as_published: true, options")
@@ -389,6 +391,7 @@ def test_a_stage_of_the_user_with_a_name_that_we_need_is_refused(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_training_that_was_lost_in_its_average_is_outdated(tmp_path, monkeypatch):
     monkeypatch.setattr(params.Schedule, "warms_up_average", WARMS_UP_AVERAGE)
     root = unpack("be99a7e", tmp_path)  # ten steps with an `ema` of 0.99

@@ -20,6 +20,7 @@ def clips(root, corpus):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_only_a_training_on_an_unsound_excerpt_is_outdated(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(checkout.CODE))
     monkeypatch.setenv("VSR_IN_PROCESS", "1")

@@ -85,21 +85,26 @@ def take(step, folder, home, environment):
     return Path(done.stdout.splitlines()[-1]), done.stdout + done.stderr
 
 
-def follow(home, environment):
-    """Follow all pages, and return what their commands have printed."""
+def follow(pages, home, environment):
+    """Follow some pages in their order, and return what their commands have printed."""
     write_videos(home)
     folder, said = home, ""
-    for page in guide.PAGES:
+    for page in pages:
         for step in guide.steps(page):
             folder, printed = take(step, folder, home, environment)
             said += printed
     return said
 
 
-def check_what_the_pages_promise(home, said):
-    study = home / "study"
+def check_what_the_first_page_promises(study):
+    assert "papers_dap" in (study / "report/index.html").read_text()
     assert (study / "report/charts/footage-psnr-against-crf.svg").is_file()
     assert (study / "report/charts/footage-gain-in-psnr-against-crf.svg").is_file()
+
+
+def check_what_the_pages_promise(home, said):
+    study = home / "study"
+    check_what_the_first_page_promises(study)
     assert list((home / "lr").rglob("*.png")) and (home / "steps.png").is_file()
 
     parameters = ((3 + 16) * 9 + 1) * 16 + (16 * 9 + 1) * 48
@@ -147,17 +152,18 @@ def test_the_commands_that_are_run_elsewhere_are_those_of_the_guide():
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(1800)
-def test_every_command_of_the_guide_runs(tmp_path):
+@pytest.mark.timeout(1200)
+def test_the_first_page_leads_from_videos_to_a_report(tmp_path):
     """In this environment, and without Ray."""
     project = Project(tmp_path).share_forks()
     environment = project.environment | {"PYTHONPATH": str(params.ROOT), "VSR_IN_PROCESS": "1"}
-    check_what_the_pages_promise(tmp_path, follow(tmp_path, environment))
+    follow(guide.PAGES[:1], tmp_path, environment)
+    check_what_the_first_page_promises(tmp_path / "study")
 
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_the_guide_runs_from_a_wheel(tmp_path):
+def test_every_command_of_the_guide_runs_from_a_wheel(tmp_path):
     """With Ray, in a shell in which only a wheel of the project is installed."""
     scripts = install(tmp_path)
     environment = {
@@ -165,6 +171,6 @@ def test_the_guide_runs_from_a_wheel(tmp_path):
         for name, value in os.environ.items()
         if name not in ("PYTHONPATH", "MLFLOW_TRACKING_URI", "RAY_ADDRESS", "OMP_NUM_THREADS")
     } | {"PATH": f"{scripts}{os.pathsep}{os.defpath}", "VSR_OFFLINE": "1"}
-    said = follow(tmp_path, environment)
+    said = follow(guide.PAGES, tmp_path, environment)
     check_what_the_pages_promise(tmp_path, said)
     assert str(params.ROOT) not in said

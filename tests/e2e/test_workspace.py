@@ -178,7 +178,6 @@ def test_unavailable_weights_are_named_first(workspace, tmp_path):
     )
 
 
-@pytest.mark.long
 def test_a_claim_is_checked_and_judged(workspace):
     path = workspace.root / "params.yaml"
     again = "mine_again: {method: mine, profile: small, corpus: own, degradation: bi_x4, prior: none, start: scratch, seed: 1}"

@@ -19,7 +19,7 @@ from pipelines.evaluation import misalignment, results
 from pipelines.graph.kinds.ingest import HR
 from pipelines.graph.run import STAGE_CODE, hashes
 from pipelines.graph.stage_name import StageName
-from pipelines.params import Params
+from pipelines.params import Params, prior_presets
 from pipelines.params.base import is_path
 from pipelines.runtime.dependencies import fingerprints, of_own_code, used_files
 from pipelines.runtime.dvc import lockfile
@@ -157,8 +157,10 @@ def _has_other_weights(folder: Path, entry: Entry, root: Path) -> bool:
 
     Up to 0.10, that outdated nothing. But each clip records the checksum of its weights.
     """
-    for _, keys, prior in lockfile.values(entry):
-        if keys[0] != "priors" or not is_path(prior.get("weights", "")):
+    for _, keys, recorded in lockfile.values(entry):
+        # dvc.lock has the entry as it was typed, which may be the name of a preset.
+        prior = prior_presets.expand(recorded) if keys[0] == "priors" else None
+        if not isinstance(prior, dict) or not is_path(prior.get("weights", "")):
             continue
         path = root / Path(prior["weights"]).expanduser()
         if (folder / MANIFEST).is_file() and (path / "model.safetensors").is_file():

@@ -72,6 +72,12 @@ def test_masks_are_outdated_if_their_folder_has_other_weights(tmp_path, used):
     assert is_outdated(tmp_path, "masks@sam-own-bi_x4", "masks", **prior) == (used == "others")
 
 
+@pytest.mark.parametrize("typed", ["sam2_tiny", "felzenszwalb", {"preset": "sam2_tiny"}])
+def test_masks_of_a_preset_are_kept(tmp_path, typed):
+    store(tmp_path, "masks", "a", sha256="0" * 64)
+    assert not is_outdated(tmp_path, "masks@sam-own-bi_x4", "masks", **{"priors.sam": typed})
+
+
 @pytest.mark.parametrize("stored_fps", [25.0, 3.0])
 def test_raw_video_is_outdated_if_its_count_of_frames_was_taken_for_its_rate(tmp_path, stored_fps):
     (tmp_path / "clips").mkdir()

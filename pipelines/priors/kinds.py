@@ -19,6 +19,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from models.common.padded_priors import TO_NEXT, TO_PREVIOUS, VECTOR_CHANNELS
 from models.common.priors import FLOW_CHANNELS, MASK_CHANNELS
 from pipelines.clips.store import Frame, Store
 from pipelines.support.errors import VSRError, unknown
@@ -94,9 +95,9 @@ KINDS: dict[str, Kind] = {
     "flow": Kind(
         ("flow_forward", "flow_backward"),
         FLOW_CHANNELS,
-        vectors=((0, 1), (2, 3)),
-        to_next=(0, 1),
-        to_previous=(2, 3),
+        vectors=VECTOR_CHANNELS["flow"],
+        to_next=TO_NEXT["flow"],
+        to_previous=TO_PREVIOUS["flow"],
     ),
     # 1 where a pixel is not visible in the next frame, then in the previous one.
     "occlusion": Kind(
@@ -104,16 +105,18 @@ KINDS: dict[str, Kind] = {
         2,
         np.bool_,
         "HW",
-        to_next=(0,),
-        to_previous=(1,),
+        to_next=TO_NEXT["occlusion"],
+        to_previous=TO_PREVIOUS["occlusion"],
     ),
     # Motion vectors in pixels to the previous frame, as renderers write them, but with y down,
     # unlike Blender.
-    "motion": Kind(("flow_backward",), 2, vectors=((0, 1),), to_previous=(0, 1)),
+    "motion": Kind(
+        ("flow_backward",), 2, vectors=VECTOR_CHANNELS["motion"], to_previous=TO_PREVIOUS["motion"]
+    ),
     # Distance along the optical axis, in scene units.
     "depth": Kind(("depth",), 1, axes="HW"),
     # Unit vectors in camera coordinates: x right, y down, z forward.
-    "normals": Kind(("normals",), 3, vectors=((0, 1),)),
+    "normals": Kind(("normals",), 3, vectors=VECTOR_CHANNELS["normals"]),
     # Reflectance in [0, 1].
     "albedo": Kind(("albedo",), 3, finish=_from_levels),
     # Depth and albedo as RDG uses them: every frame is scaled to [0, 1] by its own range; a

@@ -6,7 +6,7 @@ drops `overlap` frames, which its neighbour restores with more context. Memory d
 the clip. The flow of frames that two passes share is estimated once.
 
 - A network that restores the middle frame of a window gets the window around each frame
-  (`neighbours`) within its pass.
+  (`window_of`) within its pass.
 - A network that interpolates frames restores each frame with the ones that follow it, so passes
   drop at least one frame at inner edges.
 - An online network restores frame by frame and carries its state through the whole clip, except in

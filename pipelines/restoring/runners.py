@@ -20,8 +20,8 @@ from models.backbones.chunked import ChunkedNetwork
 from models.backbones.online import OnlineNetwork, State
 from models.backbones.shared_flow import SharedFlow
 from models.common import foreign
+from models.common.padded_priors import window_of
 from models.common.registry import can_stream, is_foreign, takes_shortcuts
-from models.common.window import neighbours
 from models.native.recycling import recycling
 from pipelines.clips.levels import to_tensor
 from pipelines.priors import kinds
@@ -78,12 +78,7 @@ class Runner:
             yield from restored[0]
         else:
             for t in range(first, last):
-                around = neighbours(t, self.network.window, clip.shape[1])
-                yield self.forward(
-                    clip[:, around],
-                    {name: prior[:, around] for name, prior in priors.items()},
-                    size,
-                )[0]
+                yield self.forward(*window_of(clip, priors, t, self.network.window), size)[0]
 
     def tensors(self, inputs: Sequence[Input]) -> tuple[Tensor, dict[str, Tensor]]:
         """The clip (1, T, 3, h, w) and the priors (1, T, C, h, w) of a pass, on the device."""

@@ -9,9 +9,12 @@ from itertools import chain, count, cycle, islice, repeat
 from typing import Any
 
 import numpy as np
+import torch
 
 from models import Network
-from pipelines.restoring.restore import restore
+from models.common.padded_priors import relate_frames, repeated
+from pipelines.restoring.passes import Input
+from pipelines.restoring.restore import checked, restore
 
 
 def restore_scenes(
@@ -26,9 +29,8 @@ def restore_scenes(
 ) -> Iterator[np.ndarray]:
     """Restore a clip scene by scene.
 
-    A scene with fewer frames than the network needs is extended by playing it backwards and
-    forwards. For networks that interpolate frames, the last frame of a scene is repeated up to the
-    next scene.
+    A scene with fewer frames than the network needs is extended, see `extend`. For networks that
+    interpolate frames, the last frame of a scene is repeated up to the next scene.
 
     Args:
         network, frames, priors, begin, how: see `restore`.
@@ -55,8 +57,9 @@ def restore_scenes(
             starts
         )  # a whole clip that is too short is an error
         if extended:
-            scene = extend(head, min_frames)
-            scene_priors = {name: extend(prior, min_frames) for name, prior in heads.items()}
+            inputs = extend(list(checked(head, heads, network)), min_frames)
+            scene = [frame for frame, _ in inputs]
+            scene_priors = {name: [planes[name] for _, planes in inputs] for name in heads}
         else:
             scene = chain(head, scene)
             scene_priors = {name: chain(heads[name], prior) for name, prior in scene_priors.items()}
@@ -99,9 +102,19 @@ def _hold_last(frames: Iterable[np.ndarray], times: int, clip: _Scenes) -> Itera
         yield from repeat(last, times)
 
 
-def extend[Item](frames: list[Item], length: int) -> list[Item]:
+def extend(scene: Sequence[Input], length: int) -> list[Input]:
     """Extend a scene to `length` frames by playing it forwards and backwards.
 
-    An empty scene stays empty.
+    If a prior relates frames, the last frame is repeated instead. An empty scene stays empty.
     """
-    return list(islice(cycle([*frames, *frames[-2:0:-1]]), length))
+    if not scene or not relate_frames(scene[0][1]):
+        return list(islice(cycle([*scene, *scene[-2:0:-1]]), length))
+    order = [min(t, len(scene) - 1) for t in range(length)]
+    priors = {}
+    for name in scene[0][1]:
+        prior = torch.from_numpy(np.stack([planes[name] for _, planes in scene]))
+        priors[name] = repeated(name, prior[None], order)[0].numpy()
+    return [
+        (scene[t][0], {name: prior[place] for name, prior in priors.items()})
+        for place, t in enumerate(order)
+    ]

@@ -117,7 +117,10 @@ def divide(
         scene = (layers for _, layers in numbered)
         head = list(islice(scene, network.min_frames))
         extended = len(head) < network.min_frames and bool(cuts)
-        frames = extend(head, network.min_frames) if extended else chain(head, scene)
+        frames: Iterable[Layers] = chain(head, scene)
+        if extended:
+            longer = (extend(layer, network.min_frames) for layer in zip(*head, strict=True))
+            frames = zip(*longer, strict=True)
         passes = passes_of(
             network, frames, pieces.window, pieces.overlap, tiled, pieces.short_end, pieces.restarts
         )

@@ -46,7 +46,7 @@ plots: # for `dvc plots show` and `dvc plots diff`; the templates are in .dvc/pl
 stages:
   code:
     desc: fingerprints of the code of every stage, network and recipe, without comments and docstrings
-    cmd: python -m stages.preflight.code --release 0.11
+    cmd: python -m stages.preflight.code --release 0.12
     deps:
       - cells.json
       - models

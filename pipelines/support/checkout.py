@@ -9,7 +9,7 @@ from pathlib import Path
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
-RELEASE = "0.11"
+RELEASE = "0.12"
 """This release. dvc.yaml passes it to the stage `code`, so that dvc.lock records it too."""
 
 CODE = Path(__file__).resolve().parents[2]

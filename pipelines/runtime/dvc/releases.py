@@ -76,6 +76,11 @@ def of_lock(entries: Entries) -> str | None:
     return found[1].decode() if found else None
 
 
+def precedes(release: str | None, other: str) -> bool:
+    """Whether a `release` as `of_lock` gives it came before the `other`, which is 0.9 or later."""
+    return release is None or _numbers(release) < _numbers(other)
+
+
 def of_version(entries: Entries, wanted: int) -> Entries:
     """The dvc.lock entries that were written by version `wanted`, which is 1 or 2."""
     return {name: entry for name, entry in entries.items() if version(entry) == wanted}

@@ -5,7 +5,8 @@
 | `plan.py` | computes the new files, with `params1.py`, `params2.py`, `recorded.py` and `own_imports.py` |
 | `journal.py` | backs up the old files, and writes the new |
 | `lock_update.py` | converts dvc.lock, with `lock1.py` to `lock3.py`, `stage_names.py`, `tool_checksums.py` and `corpus_records.py` |
-| `corrections.py`, `wrong_trainings.py`, `repeated_footage.py`, `wrong_results.py`, `misread_videos.py`, `unsound_excerpts.py`, `unread_priors.py` | outdate the results that an earlier release got wrong |
+| `corrections.py` | outdates the results that an earlier release got wrong, which `wrong_trainings.py` and `wrong_results.py` recognise |
+| `unsound_excerpts.py`, `unread_priors.py` | correct the files in `splits/` and params.yaml that led to such results |
 | `work.py`, `finished_runs.py` | carry over interrupted trainings, MLflow's runs and final states |
 
 Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.

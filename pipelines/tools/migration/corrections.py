@@ -1,7 +1,8 @@
-"""Keeps the trainings and scores outdated that a corrected fault changes.
+"""Outdates the results that an earlier release got wrong, and no others.
 
-docs/upgrading.md lists the faults that release 0.11 corrects. The migration also outdates these
-results, if they are older than the release in front:
+To add a fault, write a function that recognises its results, and list it in `_FAULTS`.
+docs/upgrading.md lists the faults that the releases 0.11 and 0.12 correct. The migration also
+outdates these results, if they are older than the release in front:
 
 - 0.10: Scores of a corpus with frames without detail, and trainings that selected their weights on
   such frames.
@@ -21,125 +22,58 @@ results, if they are older than the release in front:
 
 from __future__ import annotations
 
-from functools import cache, partial
+from collections.abc import Callable
 from pathlib import Path
 
-from pipelines.clips.store import MANIFEST, Store
-from pipelines.degradations.draw import all_steps
-from pipelines.graph.registry import schedules
+from pipelines.graph.run import STAGE_CODE, hashes
 from pipelines.graph.stage_name import StageName
-from pipelines.params import Experiment, Params, Schedule, Training
-from pipelines.params.methods import IN_STEP
-from pipelines.params.own_code import entries_in
-from pipelines.runtime.dependencies import fingerprints
+from pipelines.params import Params
+from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.dvc.lockfile import Entries, Entry
-from pipelines.support import layout
-from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
-from pipelines.support.errors import VSRError
-from pipelines.tools.migration import repeated_footage
-from pipelines.tools.migration.rising_rates import rate_rose
+from pipelines.tools.migration import wrong_results, wrong_trainings
+from pipelines.tools.migration.stored import Stored
 
-_OUTDATED = digests.md5(b"a learning rate that rose towards final_rate")
-"""A fingerprint's hash that no workspace has. Release 0.9 wrote it for its one correction."""
+_FAULTS: tuple[tuple[str, Callable[[Stored], bool]], ...] = (
+    ("0.9", wrong_trainings.had_rising_rate),
+    ("0.9", wrong_results.leaked_state),
+    ("0.10", wrong_trainings.had_still_scheduler),
+    ("0.10", wrong_trainings.had_other_samples),
+    ("0.10", wrong_results.counted_flat_frames),
+    ("0.11", wrong_trainings.was_wrong_up_to_0_10),
+    ("0.11", wrong_results.was_wrong_up_to_0_10),
+)
+"""The release that corrected each fault, and the function that recognises a result which has it."""
+
+_WRONG = digests.md5(b"a result that an earlier release got wrong")
+"""A fingerprint's hash that no workspace has. It changes the run's key too, so nothing reuses it."""
+
+_MARKS = {_WRONG, digests.md5(b"a learning rate that rose towards final_rate")}
+"""The migrations of 0.9 to 0.11 also wrote the second."""
 
 
-def outdate_corrected(
-    root: Path, loaded: Params, recorded: Entries, entries: Entries, release: str | None
+def outdate(
+    root: Path, loaded: Params, recorded: Entries, converted: Entries, release: str | None
 ) -> None:
-    """Mark the converted `entries` of dvc.lock whose stages give another result today, in place.
+    """Mark those `converted` entries of dvc.lock whose results are wrong, in place.
 
-    `recorded` are the entries before the conversion. Those that it left as they are stay current.
-    `release` has written them, see `releases.of_lock`.
+    `recorded` are the entries before the conversion. `release` has written them, see
+    `releases.of_lock`.
     """
-    counted_flat_frames = release != "0.10"
-    has_flat_frames = cache(partial(_has_flat_frames, root, loaded))
-    converted = {name: entry for name, entry in entries.items() if entry != recorded.get(name, {})}
-    repeated_footage.convert(converted, root, loaded)
     for name, entry in converted.items():
-        old = recorded.get(name, {})
-        stage = StageName(name)
-        if any(dependency.get("md5") == _OUTDATED for dependency in old.get("deps", ())):
-            outdate(entry)  # an earlier migration found that, and the stage has not run since
-        elif stage.kind == "score":
-            if counted_flat_frames and has_flat_frames(stage.keys[-2]):
-                outdate(entry)
-        elif trains_differently(root, loaded, name, release):
-            outdate(entry)
+        # An earlier migration may have found a fault, and the stage has not run since.
+        was_marked = _MARKS.intersection(hashes(recorded.get(name, {}), "deps").values())
+        if was_marked or is_wrong(Stored(root, loaded, StageName(name), entry), release):
+            mark(entry)
 
 
-def outdate(entry: Entry) -> None:
-    """Give an entry of dvc.lock a recipe's fingerprint that no workspace has, in place."""
-    recipes = fingerprints.PROFILES, fingerprints.STARTS, fingerprints.RECIPES
-    for dependency in entry["deps"]:
-        if Path(dependency["path"]).parent in recipes:
-            dependency["md5"] = _OUTDATED
+def is_wrong(stored: Stored, release: str | None) -> bool:
+    """Whether what `release` has stored has a fault that a later release corrected."""
+    return any(has(stored) for corrected, has in _FAULTS if releases.precedes(release, corrected))
 
 
-def trains_differently(root: Path, loaded: Params, stage: str, release: str | None) -> bool:
-    """Whether a stage gives other weights today than in an earlier `release`, None before 0.9."""
-    recipe = schedules(loaded).get(stage)
-    if recipe is None:
-        return False
-    from pipelines.tools.migration import wrong_trainings  # it imports torch, which takes seconds
-
-    if wrong_trainings.was_wrong(root, loaded, StageName(stage).key, recipe):
-        return True
-    if repeated_footage.was_trained_on(root, loaded, StageName(stage).key):
-        return True
-    if release == "0.10":  # it had fixed the faults below
-        return False
-    if (release is None and rate_rose(recipe)) or _scheduler_stood_still(recipe):
-        return True
-    if not isinstance(recipe, Training):
-        return False
-    return _samples_differ(root, loaded, loaded.experiments[StageName(stage).key], recipe)
-
-
-def _scheduler_stood_still(recipe: Schedule) -> bool:
-    """Whether a recipe has one of timm's schedulers that counts updates, which 0.9 never advanced."""
-    return any(entry.options.get("t_in_epochs") is False for entry in entries_in(recipe))
-
-
-def _samples_differ(root: Path, loaded: Params, experiment: Experiment, recipe: Training) -> bool:
-    """Whether flips moved LR against HR, or frames without detail helped to select the weights.
-
-    If the clips are not here, only DUF's blur is recognised.
-    """
-    from pipelines.clips.levels import to_frame  # these import torch, which takes seconds
-    from pipelines.training.batches import samplers
-
-    corpus, degradation = experiment.pairs[0]  # earlier releases had only one
-    hr = root / layout.HR / corpus
-    lr = root / layout.LR / corpus / degradation
-    is_stored = degradation != IN_STEP
-    flips = is_stored and bool(recipe.allowed_flips) and not recipe.keep_misregistration
-    if not flips and not recipe.selects:
-        return False
-    try:
-        plain = recipe.model_copy(update={"augment": None})  # its code need not be loaded
-        source = samplers.source(plain, Store(hr), Store(lr) if is_stored else None, {})
-        if flips and isinstance(source, samplers.Stored) and source.moved_by_flips:
-            return True
-        for view in source.views if recipe.selects else ():
-            if any(is_flat(to_frame(frame)) for frame in source.middle(view, samplers.CPU)["hr"]):
-                return True
-    except VSRError:
-        steps = all_steps(loaded.recipes.get(degradation, []))
-        mirrors = {"horizontal", "vertical"} & set(recipe.allowed_flips)
-        is_duf = any(getattr(step, "convention", None) == "duf" for step in steps)
-        return flips and bool(mirrors) and is_duf
-    return False
-
-
-def _has_flat_frames(root: Path, loaded: Params, corpus: str) -> bool:
-    """Whether a tested clip of a corpus has a frame without detail; false if they are not here."""
-    folder = root / layout.HR / corpus
-    if corpus not in loaded.tests.corpora or not (folder / MANIFEST).is_file():
-        return False
-    store = Store(folder)
-    for name, clip in store.clips.items():
-        is_tested = clip.attributes.split == loaded.tests.corpora[corpus].split
-        if is_tested and any(map(is_flat, store.frames(name))):
-            return True
-    return False
+def mark(entry: Entry) -> None:
+    """Outdate an entry of dvc.lock in place, so that no later run reuses its result."""
+    for path, dependency in lockfile.by_path(entry, "deps").items():
+        if path.startswith(STAGE_CODE):
+            dependency["md5"] = _WRONG

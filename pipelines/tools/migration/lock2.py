@@ -31,11 +31,13 @@ def convert(entries: Entries, root: Path, cache: Cache, unedited: Collection[str
     current. `unedited` is `Plan.former_digests`.
     """
     released = releases.of_version(entries, 2) | of_released_code(entries)
+    lacks_fingerprints = releases.precedes(releases.of_lock(entries), "0.11")
     converted = dict(entries)
     for name, entry in released.items():
         # A clone of the earlier release becomes a workspace of the installed package.
         command = entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1)
-        converted[name] = _convert_entry(name, entry, root, cache, unedited) | {"cmd": command}
+        added = _added_since(name, entry) if lacks_fingerprints else []
+        converted[name] = _convert_entry(entry, added, root, cache, unedited) | {"cmd": command}
     return converted
 
 
@@ -94,10 +96,10 @@ def fingerprint(path: str) -> Path | None:
 
 
 def _convert_entry(
-    name: str, entry: Entry, root: Path, cache: Cache, unedited: Collection[str]
+    entry: Entry, added: list[Path], root: Path, cache: Cache, unedited: Collection[str]
 ) -> Entry:
     recorded = lockfile.by_path(entry, "deps")
-    code = {*filter(None, map(fingerprint, recorded)), *_added_since(name, entry)}
+    code = {*filter(None, map(fingerprint, recorded)), *added}
     edited = {path for path, dep in recorded.items() if user_edited(dep, root, cache, unedited)}
     code -= set(map(Path, edited))
     deps = [dep for path, dep in recorded.items() if not fingerprint(path) or path in edited]

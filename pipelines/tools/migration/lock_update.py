@@ -29,11 +29,11 @@ from pipelines.tools.migration import (
     lock1,
     lock2,
     lock3,
+    repeated_footage,
     stage_names,
     tool_checksums,
     unread_priors,
     unsound_excerpts,
-    wrong_results,
 )
 from pipelines.tools.migration.plan import Plan
 
@@ -61,9 +61,13 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     fingerprints.write(root)
     loaded = params.load(root / "params.yaml")
     recorded = lockfile.read(root)
+    release = releases.of_lock(before)
+    # On a later entry, the conversions under this condition would hide an edit of the user.
+    is_up_to_0_10 = releases.precedes(release, "0.11")
     work = FinishedWork(root)
     entries = lock2.convert(recorded, root, work.cache, plan.former_digests)
-    lock2.mark_published(entries, root)
+    if is_up_to_0_10:
+        lock2.mark_published(entries, root)
     entries = stage_names.convert(entries, root, loaded, work.contents)
     checksums = lock3.convert(entries, root, loaded)
     # Releases up to 0.6 made all cells and splits. They stay, whatever params.yaml now selects.
@@ -73,23 +77,25 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
         entries = lock1.convert(entries, _stages(repo), plan.kept)
     names = stage_names.former_names(recorded, loaded)
     former = {name: recorded[names[name]] for name in names}
-    release = releases.of_lock(before)
-    corrections.outdate_corrected(root, loaded, former, entries, release)
     converted = {name: entry for name, entry in entries.items() if entry != former.get(name)}
-    tool_checksums.convert(converted, root, loaded)
-    wrong_results.outdate(converted, root, loaded, release)
+    if is_up_to_0_10:
+        repeated_footage.convert(converted, root, loaded)
+        tool_checksums.convert(converted, root, loaded)
+        unread_priors.convert(entries, root, loaded)
+    corrections.outdate(root, loaded, former, converted, release)
     entries.pop(CODE.name, None)  # it names the earlier release, and runs again below
-    unread_priors.convert(entries, root, loaded)
     lockfile.write(root, entries)
     with _repository(root) as repo:
         _cache_outputs(repo)
-    splits = corpus_records.record_splits(root, loaded)
+    splits = corpus_records.record_splits(root, loaded) if is_up_to_0_10 else []
     refreshed = [CODE.name, *checksums, *stage_names.tools(before, loaded)]
     _reproduce(root, [*refreshed, *splits])
-    corpus_records.depend_on_splits(root, loaded)
-    corpus_records.note_contents(root, loaded)
+    if is_up_to_0_10:
+        corpus_records.depend_on_splits(root, loaded)
+        corpus_records.note_contents(root, loaded)
     corpus_records.note_sources(root)
-    unsound_excerpts.replace(root, loaded)
+    if is_up_to_0_10:
+        unsound_excerpts.replace(root, loaded)
     with _repository(root) as repo:
         stages = _stages(repo)
         changed = _record_runs(root, repo, stages.keys() & entries.keys() - {*refreshed})

@@ -23,7 +23,7 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse import held_out, surveys, unsound, workspace
 from pipelines.support.errors import VSRError
 from pipelines.support.excerpt_names import clip_name, video_and_frame
-from pipelines.tools.migration import corpus_records, misread_videos, wrong_results
+from pipelines.tools.migration import corpus_records, corrections, misread_videos
 
 _BARS = re.compile(r"black bars cropped, leaving (\d+)x(\d+)")
 """The conversion with which release 0.10 described the picture between the bars."""
@@ -85,7 +85,7 @@ def _correct_record(root: Path, name: str, corpus: Footage) -> dict[str, str]:
     held = _hold_out(corpus, videos, record.clips)
     if held is None:  # the stage may find enough excerpts in the other videos, or else says why not
         entries = lockfile.read(root)
-        wrong_results.mark(entries[SPLIT.stage(name)])
+        corrections.mark(entries[SPLIT.stage(name)])
         lockfile.write(root, entries)
         return faults
     after = splits.assign(corpus, videos, held)

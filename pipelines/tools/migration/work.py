@@ -30,6 +30,7 @@ from pipelines.tools.migration import (
     stage_names,
 )
 from pipelines.tools.migration.plan import Plan
+from pipelines.tools.migration.stored import Stored
 
 
 def interrupted(root: Path) -> dict[Path, str]:
@@ -66,7 +67,7 @@ def carry_over(root: Path, before: Entries, plan: Plan) -> Iterator[str]:
             continue
         if (
             folder != stage.work
-            and not corrections.trains_differently(root, loaded, name, release)
+            and not corrections.is_wrong(Stored(root, loaded, StageName(name), {}), release)
             and not stage.work.exists()
             and folder.name in _old_keys(stage, before, plan)
         ):
@@ -112,7 +113,9 @@ def _old_keys(stage: lineage.Stage, before: Entries, plan: Plan) -> Iterator[str
             continue
         if not lock2.user_edited(recorded, stage.root, work.cache, plan.former_digests):
             candidates[today].append((path, str(md5)))
-    former = _as_with_placeholders(stage, before, work)
+    former: Run | None = Run(stage.command, stage.params, stage.inputs, {})
+    if releases.precedes(releases.of_lock(before), "0.11"):
+        former = _as_with_placeholders(stage, before, work)
     if former is None:
         return
     without_profile = [path for path in code if path.parent != fingerprints.PROFILES]

@@ -1,4 +1,4 @@
-"""Outdates the clips, masks, tests and timings that an earlier release got wrong.
+"""Recognises the clips, masks, tests and timings that an earlier release got wrong.
 
 Each fault is recognised by the result itself where possible, so only outputs on the disk are judged.
 """
@@ -9,6 +9,7 @@ import ast
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 import numpy as np
@@ -17,19 +18,17 @@ from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.evaluation import misalignment, results
 from pipelines.graph.kinds.ingest import HR
-from pipelines.graph.run import STAGE_CODE, hashes
 from pipelines.graph.stage_name import StageName
 from pipelines.params import Params, prior_presets
 from pipelines.params.base import is_path
 from pipelines.runtime.dependencies import fingerprints, of_own_code, used_files
 from pipelines.runtime.dvc import lockfile
-from pipelines.runtime.dvc.lockfile import Entries, Entry
+from pipelines.runtime.dvc.lockfile import Entry
 from pipelines.support import layout
+from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
-
-_WRONG = digests.md5(b"a result that an earlier release got wrong")
-"""A fingerprint's hash that no workspace has. It changes the run's key too, so nothing reuses it."""
+from pipelines.tools.migration.stored import Stored
 
 _TRIED_CLIP = (4, 64, 64)
 """The frames, height and width of the clips on which a network is tried."""
@@ -38,28 +37,45 @@ _SETS_UP = re.compile(r"__init__|__post_init__|_?(init|reset|load|make|build|set
 """The methods that prepare an object, and are not called for each clip."""
 
 
-def outdate(entries: Entries, root: Path, loaded: Params, release: str | None) -> None:
-    """Mark those of the converted `entries` of dvc.lock whose results are wrong, in place.
-
-    `release` has written them; None stands for those before 0.9.
-    """
-    for name, entry in entries.items():
-        with suppress(VSRError):  # the footage or the output cannot be read here
-            if _is_wrong(StageName(name), entry, root, loaded, release):
-                mark(entry)
-
-
-def mark(entry: Entry) -> None:
-    """Outdate an entry of dvc.lock in place, so that no later run reuses its result."""
-    for path, dependency in lockfile.by_path(entry, "deps").items():
-        if path.startswith(STAGE_CODE):
-            dependency["md5"] = _WRONG
+def leaked_state(stored: Stored) -> bool:
+    """Whether a user's network or metric carried a state from one tested clip into the next."""
+    stage = stored.stage
+    if stage.kind not in ("restore", "score"):
+        return False
+    with suppress(VSRError):  # its code cannot be read here
+        if _keeps_state(_sources_run_by(stage, stored.root, stored.loaded)):
+            return stage.kind == "score" or not _is_independent(stage.keys[0], stored.root)
+    return False
 
 
-def _is_wrong(
-    stage: StageName, entry: Entry, root: Path, loaded: Params, release: str | None
-) -> bool:
-    output = root / next(iter(hashes(entry, "outs")), "")
+def counted_flat_frames(stored: Stored) -> bool:
+    """Whether a score covers a frame without detail; false if the clips are not here."""
+    if stored.stage.kind != "score":
+        return False
+    corpus = stored.stage.keys[-2]
+    test, folder = stored.loaded.tests.corpora.get(corpus), stored.root / layout.HR / corpus
+    if test is None or not (folder / MANIFEST).is_file():
+        return False
+    return _has_flat_frames(folder, test.split, digests.sha256(folder / MANIFEST))
+
+
+@cache
+def _has_flat_frames(folder: Path, split: str, _manifest: str) -> bool:
+    """The hash of the store's manifest only keys the cache, which the scores of a corpus share."""
+    store = Store(folder)
+    tested = [name for name, clip in store.clips.items() if clip.attributes.split == split]
+    return any(is_flat(frame) for name in tested for frame in store.frames(name))
+
+
+def was_wrong_up_to_0_10(stored: Stored) -> bool:
+    """Whether clips were misread or are refused today, or masks or a timing are wrong."""
+    with suppress(VSRError):  # the footage or the output cannot be read here
+        return _is_wrong(stored)
+    return False
+
+
+def _is_wrong(stored: Stored) -> bool:
+    root, loaded, stage, output = stored.root, stored.loaded, stored.stage, stored.output
     if stage.kind in ("split", "ingest", "given") and stage.key in loaded.corpora:
         from pipelines.tools.migration import misread_videos  # it imports OpenCV
 
@@ -78,12 +94,9 @@ def _is_wrong(
             return True
         return _was_misread(folder, corpus, stage.kind, root)
     if stage.kind == "masks":
-        return _has_other_weights(output, entry, root)
+        return _has_other_weights(output, stored.entry, root)
     if stage.kind == "measure" and stage.keys[0] in loaded.networks_tested:
         return _was_mistimed(output, has_priors=bool(loaded.priors_for(stage.keys[0])))
-    if release is None and stage.kind in ("restore", "score"):
-        may_leak = _keeps_state(_sources_run_by(stage, root, loaded))
-        return may_leak and (stage.kind == "score" or not _is_independent(stage.keys[0], root))
     return False
 
 

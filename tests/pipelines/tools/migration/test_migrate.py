@@ -433,8 +433,8 @@ def test_only_what_a_correction_changes_is_outdated(tmp_path):
 
     def outdated(recorded=recorded):
         entries = {name: copy.deepcopy(entry) | {"new": 1} for name, entry in recorded.items()}
-        corrections.outdate_corrected(root, params.load(root / PARAMS), recorded, entries, "0.9")
-        return {name: each for name, each in entries.items() if corrections._OUTDATED in str(each)}
+        corrections.outdate(root, params.load(root / PARAMS), recorded, entries, "0.9")
+        return {name: each for name, each in entries.items() if corrections._WRONG in str(each)}
 
     def replace_store(path, frame_of):
         clips = {}

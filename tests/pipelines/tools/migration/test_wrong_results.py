@@ -14,7 +14,7 @@ from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
 from pipelines.restoring.external import checksums
 from pipelines.runtime.dvc import lockfile
 from pipelines.support.disk import digests
-from pipelines.tools.migration import tool_checksums, wrong_results
+from pipelines.tools.migration import corrections, tool_checksums
 from tests.pipelines.clips.test_combing import INTERLACED, tape
 from tests.pipelines.priors.test_motion_vectors import FLOW, render
 
@@ -39,7 +39,7 @@ def store(root, folder, clip, fps=25.0, frame=GREY, **parameters):
 def is_outdated(root, stage, output, corpus=None, **values):
     entries = {stage: entry_of("data/code/stages/any.json", "1", output, **values)}
     before = deepcopy(entries)
-    wrong_results.outdate(entries, root, SimpleNamespace(corpora={"own": corpus}), "0.9")
+    corrections.outdate(root, SimpleNamespace(corpora={"own": corpus}), before, entries, "0.9")
     return entries != before
 
 

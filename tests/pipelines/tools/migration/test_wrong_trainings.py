@@ -9,7 +9,9 @@ import pytest
 from skimage import data
 
 from pipelines import params
+from pipelines.graph.stage_name import StageName
 from pipelines.tools.migration import corrections
+from pipelines.tools.migration.stored import Stored
 from tests.pipelines.tools.migration.test_migrate import edit, unpack
 from tests.support import moving
 
@@ -32,7 +34,7 @@ def wrong(root):
     return {
         name
         for name in loaded.experiments
-        if corrections.trains_differently(root, loaded, f"train@{name}", "0.10")
+        if corrections.is_wrong(Stored(root, loaded, StageName(f"train@{name}"), {}), "0.10")
     }
 
 

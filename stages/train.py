@@ -10,7 +10,7 @@ from pipelines.graph.kinds.guidance import PRIORS
 from pipelines.graph.kinds.train import TRAIN
 from pipelines.params.methods import SCRATCH
 from pipelines.params.overlaps import qualified
-from pipelines.runtime import placement
+from pipelines.runtime import failed_seeds, placement
 from pipelines.runtime.tracking.priors import learnt_with
 from pipelines.support import layout
 from pipelines.support.console.notes import Note, show
@@ -62,7 +62,8 @@ def run(job: Job) -> None:
         def headline(steps: int) -> str:
             return f"trained for {steps} steps on {record['trained_on']}"
 
-        train(stage, loaded, build, training, setup.network, record, job.output, headline)
+        with failed_seeds.recording(job.root, loaded, name):
+            train(stage, loaded, build, training, setup.network, record, job.output, headline)
     end(stage)
 
 

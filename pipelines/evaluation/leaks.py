@@ -42,5 +42,10 @@ def _divided_splits(root: Path, corpus: str) -> set[str]:
         return set()
     except ValueError as error:
         raise VSRError(f"{file} is damaged ({error}): restore it from git.") from error
-    held_out = record.get("clips", {}) if record.get("videos") else {}
-    return {split for name, split in held_out.items() if video_and_frame(name)[0] != name}
+    videos = {video["name"] for video in record.get("videos", ())}
+    divided = set()
+    for name, split in record.get("clips", {}).items():
+        # A whole video may itself be named like an excerpt.
+        if name not in videos and video_and_frame(name)[0] in videos:
+            divided.add(split)
+    return divided

@@ -69,6 +69,15 @@ FAILED_TRAINING = "the result of a failed training"
 LEAKED = "possibly trained on its test clips, and so not ranked"
 """The caveat that `leaks.marked` adds to a loaded result."""
 
+DIVERGED = "not scored, as its training diverged"
+"""The `reason` of a result that `failed_seeds.marked` adds for a training without weights."""
+
+SEED_DIVERGED = "scored without a seed that diverged, and so not ranked"
+SEED_MISSING = "scored without a seed that has no result, and so not ranked"
+"""The caveats that `failed_seeds.marked` adds to the results of a method's other seeds."""
+
+_UNRANKED = frozenset({MISALIGNED, LEAKED, SEED_DIVERGED, SEED_MISSING})
+
 WHOLE_CLIP = -1
 """The frame number of a value that belongs to a whole clip."""
 
@@ -356,8 +365,13 @@ class Cell(Result):
 
     @property
     def competes(self) -> bool:
-        """Whether it may be ranked and judged: it is not `partial`, `MISALIGNED` or `LEAKED`."""
-        return not self.partial and {MISALIGNED, LEAKED}.isdisjoint(self.caveats)
+        """Whether it may be ranked: it is not `partial`, misaligned or leaked, and lacks no seed."""
+        return not self.partial and _UNRANKED.isdisjoint(self.caveats)
+
+    @property
+    def why_no_scores(self) -> str:
+        """What a table shows in place of a result that is not applicable."""
+        return DIVERGED if self.reason == DIVERGED else f"not applicable: {self.reason}"
 
     def frames(self) -> pd.DataFrame:
         """Read the per-frame and per-clip values (columns of `FRAMES`); empty if there are none."""

@@ -16,6 +16,10 @@ class VSRError(Exception):
     """
 
 
+class Diverged(VSRError):
+    """A training has stopped because its loss or gradient is not finite."""
+
+
 MAX_LISTED = 60
 """The most valid names that a message lists. A longer list is cut to the five closest."""
 MAX_BESIDE_NEAR = 12

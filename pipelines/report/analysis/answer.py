@@ -8,7 +8,14 @@ from types import MappingProxyType
 
 from humanize import natural_list
 
-from pipelines.evaluation.results import LEAKED, MISALIGNED, Cell
+from pipelines.evaluation.results import (
+    DIVERGED,
+    LEAKED,
+    MISALIGNED,
+    SEED_DIVERGED,
+    SEED_MISSING,
+    Cell,
+)
 from pipelines.params import Params
 from pipelines.report.analysis import facts, gains, lineup, tables, titles
 from pipelines.report.analysis.lineup import Entrant, Lineup, Outcome
@@ -481,9 +488,18 @@ def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
     """A sentence for each result that is not ranked, with the reason."""
     sentences = []
     for cell in cells:
+        if cell.reason == DIVERGED:
+            sentences.append(f"{cell.method} is {DIVERGED}.")
         if not cell.applicable or cell.method not in params.tested:
             continue
         where = f"on {cell.corpus} · {cell.degradation}"
+        if SEED_DIVERGED in cell.caveats:
+            sentences.append(f"{cell.method} is not ranked: another of its seeds diverged.")
+        elif SEED_MISSING in cell.caveats:
+            sentences.append(
+                f"{cell.method} is not ranked where another of its seeds has no result: run "
+                "`vsr repro`."
+            )
         if cell.partial:
             sentences.append(
                 f"{cell.method} is not ranked {where}: it was scored on a part of the frames."
@@ -498,7 +514,7 @@ def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
             if metric in cell.lead.skipped:
                 label, reason = tables.heading(metric).label, cell.lead.skipped[metric]
                 sentences.append(f"{cell.method} is not ranked by {label} {where}: {reason}.")
-    return sentences
+    return list(dict.fromkeys(sentences))
 
 
 def not_run(params: Params, cells: Iterable[Cell]) -> list[str]:

@@ -167,7 +167,7 @@ def _rows(
     pair_cells = tables.on_pair(cells, pair)
     for cell in pair_cells:
         if not cell.applicable:
-            yield {**_common_columns(cell), "missing": f"not applicable: {cell.reason}"}
+            yield {**_common_columns(cell), "missing": cell.why_no_scores}
         costs = cell.cost.model_dump(exclude={"lr"}) if cell.cost else {}
         if cell.timing:
             costs["seconds_per_frame"] = cell.timing.seconds_per_frame

@@ -8,7 +8,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 
-from pipelines.evaluation.results import FAILED_TRAINING, LEAKED, LOSSY, MISALIGNED
+from pipelines.evaluation.results import (
+    DIVERGED,
+    FAILED_TRAINING,
+    LEAKED,
+    LOSSY,
+    MISALIGNED,
+    SEED_DIVERGED,
+    SEED_MISSING,
+)
 from pipelines.report.analysis import lineup, titles, trainings
 from pipelines.report.analysis.tables import PARTIAL, Entry, Row, Table
 from pipelines.report.render import latex_layout as layout
@@ -28,6 +36,8 @@ _MARKS = {
     MISALIGNED: r"$^\ast$",
     FAILED_TRAINING: r"$^\S$",
     LEAKED: r"$^\P$",
+    SEED_DIVERGED: r"$^\times$",
+    SEED_MISSING: r"$^\circ$",
     _OTHER_BUDGET: r"$^\diamond$",
 }
 
@@ -198,6 +208,10 @@ def _caption(part: _Part) -> str:
             remarks.append(f"{names[each.name]} differs in: {', '.join(each.other_budget)}.")
         if each.note:
             remarks.append(f"{names[each.name]}: {each.note}.")
+    for each in table.rows:
+        if any(each.places[pair].missing == DIVERGED for pair in part.pairs):
+            name = names.get(each.name) or each.words.name or each.key
+            remarks.append(f"{name} is {DIVERGED}.")
     remarks += [*_interpolation(part), table.legend]
     escaped = [*map(escape, sentences), *_meanings(caveats), *map(escape, remarks)]
     return " ".join(filter(None, escaped))

@@ -33,7 +33,7 @@ def why_missing(cell: Cell | None, protocol: str) -> str | None:
     if cell is None:
         return "not run"
     if not cell.applicable:
-        return f"not applicable: {cell.reason}"
+        return cell.why_no_scores
     return None if protocol in cell.protocols else f"not scored by protocol {protocol}"
 
 

@@ -12,6 +12,8 @@ Columns of the store, at the resolution of the frames. Flow is in pixels, channe
 
 from __future__ import annotations
 
+import logging
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 
@@ -26,9 +28,14 @@ from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips.store import Clip, Frame, Store
 from pipelines.priors.feeding import computed_on
+from pipelines.priors.precision import Precision
 from pipelines.priors.worker import PriorWorker
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cuda import without_tf32
+from pipelines.support.machine.memory import is_out_of_gpu_memory
+from pipelines.support.machine.uploads import gpu_module
+
+log = logging.getLogger(__name__)
 
 Model = params.Raft | params.Dis
 
@@ -53,31 +60,60 @@ class Flows(PriorWorker):
     Args:
         model: the flow model.
         device: where its network runs, e.g. `cpu` or `cuda`.
+        exact: RAFT computes in float32 on a GPU too.
     """
 
-    def __init__(self, model: Model, device: str) -> None:
+    def __init__(self, model: Model, device: str, exact: bool = False) -> None:
         super().__init__(weights.provenance(model))
         self._model, self._device = model, device
+        self._fitting = sys.maxsize
+        """The most pairs at a time that the device is not known to lack the memory for."""
         self._estimator: Estimator
         if isinstance(model, params.Raft):
             from pipelines.priors import raft  # imports torchvision, which DIS does not need
 
-            self._estimator, self._pairs = raft.estimator(model, device), model.batch
+            self._estimator, self._batch = raft.estimator(model, device), model.batch
         else:
-            self._estimator, self._pairs = _dis(model), 1
+            self._estimator, self._batch, exact = _dis(model), 1, True
+        self.precision: Precision = Precision(device, exact)
+
+    def _pairs(self, size: tuple[int, int]) -> int:
+        """How many pairs of frames of `size` (H, W) are estimated at a time."""
+        if isinstance(self._model, params.Dis) or gpu_module(torch.device(self._device)) is None:
+            return self._batch
+        from pipelines.priors import raft
+
+        return min(raft.pairs_on_gpu(self._model, size), self._fitting)
 
     @torch.inference_mode()
     @without_tf32()
     def _estimate(self, frames: Tensor) -> tuple[Tensor, Tensor]:
         """Estimate the forward and backward flow between frames (P + 1, H, W, 3) uint8.
 
-        The frames are upscaled by the model's `enlarge` first, and the flow is scaled back.
+        If a GPU lacks the memory, it takes fewer pairs at a time, down to the model's `batch`.
         """
+        pairs = len(frames) - 1
+        if pairs <= self._fitting:
+            try:
+                return self._estimate_at_once(frames)
+            except VSRError as error:
+                if pairs <= self._batch or not is_out_of_gpu_memory(error):
+                    raise
+            self._fitting = max(self._batch, pairs // 2)
+            log.warning(f"{self._device} lacks the memory for {pairs} pairs: RAFT takes fewer")
+        step = self._fitting
+        parts = [self._estimate(frames[at : at + step + 1]) for at in range(0, pairs, step)]
+        forward, backward = map(torch.cat, zip(*parts, strict=True))
+        return forward, backward
+
+    def _estimate_at_once(self, frames: Tensor) -> tuple[Tensor, Tensor]:
+        """Upscale frames by the model's `enlarge`, estimate their flow, and scale that back."""
         enlarge = self._model.enlarge
         x = frames.permute(0, 3, 1, 2).float().contiguous()
+        with self.precision.autocast():
+            forward, backward = self._estimator(x if enlarge == 1 else imresize(x, enlarge))
         if enlarge == 1:
-            return self._estimator(x)
-        forward, backward = self._estimator(imresize(x, enlarge))
+            return forward, backward
         return F.avg_pool2d(forward, enlarge) / enlarge, F.avg_pool2d(backward, enlarge) / enlarge
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:
@@ -87,8 +123,9 @@ class Flows(PriorWorker):
         """
         no_neighbour = np.zeros((*size, 2), np.float32), np.ones(size, bool)
         to_previous = no_neighbour
-        runs = (torch.from_numpy(np.stack(run)) for run in _overlapping_runs(frames, self._pairs))
-        for forward, backward in computed_on(self._device, self._estimate, runs):
+        runs = map(torch.from_numpy, map(np.stack, _overlapping_runs(frames, self._pairs(size))))
+        for run, flows in computed_on(self._device, lambda run: (run, self._estimate(run)), runs):
+            forward, backward = self._estimate(run) if self.precision.overflowed(flows) else flows
             forward_columns = zip(*_arrays(forward, occluded(forward, backward)), strict=True)
             backward_columns = zip(*_arrays(backward, occluded(backward, forward)), strict=True)
             for to_next, from_next in zip(forward_columns, backward_columns, strict=True):

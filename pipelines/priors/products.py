@@ -67,7 +67,8 @@ class Linear(nn.Linear):
         """Apply the layer, then either GELU or add `skip`, which has the shape of the result."""
         if not _has_onednn(x, self.weight):
             out = super().forward(x)
-            return F.gelu(out) if gelu else out if skip is None else out.add_(skip)
+            # Not in place: under autocast, the sum keeps the float32 of `skip`.
+            return F.gelu(out) if gelu else out if skip is None else out + skip
         if self._weights is None:
             self._weights = _packed(self.weight.detach())
         if skip is None:

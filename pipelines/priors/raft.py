@@ -20,6 +20,22 @@ from pipelines import params, weights
 from pipelines.priors.raft_layers import Correlation, Mixing, SplitGRU
 from pipelines.support.machine.memory import if_out_of_memory
 
+BYTES_ON_GPU = 4 * 2**30
+"""A GPU takes pairs of frames until they need about this much memory in float16."""
+
+MAX_PAIRS = 64
+"""The most pairs that a GPU takes unasked."""
+
+
+def pairs_on_gpu(model: params.Raft, size: tuple[int, int]) -> int:
+    """How many pairs of frames of `size` (H, W) a GPU takes at a time; at least `model.batch`."""
+    height, width = (side * model.enlarge for side in size)
+    left, right, top, bottom = _padding(height, width)
+    cells = (top + height + bottom) * (left + width + right) // 64
+    # Two pyramids of correlations, and a rough bound on the features of both directions.
+    each = 2 * (cells**2 * 8 // 3 + cells * 20_000)
+    return max(model.batch, min(MAX_PAIRS, BYTES_ON_GPU // each))
+
 
 def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tensor, Tensor]]:
     """Load RAFT and return a function that estimates flow; see `flows.Estimator`."""
@@ -33,7 +49,7 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     mixing = network.update_block.motion_encoder.convcorr1
     mixing[0] = Mixing(mixing[0], network.corr_block.radius)
     network.eval().to(device)
-    layout = torch.channels_last if device == "cpu" else torch.contiguous_format
+    layout = torch.contiguous_format if device == "mps" else torch.channels_last
     network.to(memory_format=layout)
     if device == "cpu":
         use_native(network)
@@ -87,9 +103,9 @@ def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tens
         _of_pairs(cell.of_context(context[:, width:].relu())) for cell in block.recurrent_block
     ]
     grid = make_coords_grid(len(hidden), *hidden.shape[-2:], frames.device)
-    flow = torch.zeros_like(hidden[:, :2])
+    flow = torch.zeros_like(hidden[:, :2], dtype=grid.dtype)  # float16 would drop small updates
     for _ in range(updates):
-        motion = block.motion_encoder(flow, correlation.around(grid + flow))
+        motion = block.motion_encoder(flow.to(hidden.dtype), correlation.around(grid + flow))
         for cell, convolved in zip(block.recurrent_block, contexts, strict=True):
             hidden = cell(hidden, convolved, motion)
         flow = flow + block.flow_head(hidden)

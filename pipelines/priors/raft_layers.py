@@ -115,7 +115,9 @@ class SplitGRU(nn.Module):
         gates, candidate = self.of_motion(motion, skip=context).split(2 * self._hidden, dim=1)
         update, reset = self.of_hidden(hidden, skip=gates).sigmoid_().chunk(2, dim=1)
         candidate = self.of_reset(reset * hidden, skip=candidate)
-        # tanh, which a CPU computes five times as fast like this
+        if candidate.dtype != torch.float32:
+            return hidden.lerp(candidate.tanh_(), update)
+        # tanh, which a CPU computes five times as fast like this, but float16 too coarsely
         return hidden.lerp(candidate.mul_(2).sigmoid_().mul_(2).sub_(1), update)
 
 

@@ -7,12 +7,15 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import ClipAttributes, Frame, Store
+
+if TYPE_CHECKING:
+    from pipelines.priors.precision import Precision
 
 
 class PriorWorker(ABC):
@@ -20,7 +23,13 @@ class PriorWorker(ABC):
 
     Args:
         provenance: the model and weights behind the prior, which each clip's attributes record.
+
+    Attributes:
+        precision: that of the worker's network, if it has a choice. Unless it is float32, each
+            clip's attributes record it.
     """
+
+    precision: Precision | None = None
 
     def __init__(self, provenance: dict[str, Any]) -> None:
         self._provenance = provenance
@@ -38,7 +47,9 @@ class PriorWorker(ABC):
         store = self._store(path)
         source = store.clips[clip].attributes
         yield from batches(self.stream(store.frames(clip), (source.height, source.width)))
-        yield replace(source, parameters=self._provenance)
+        precision = self.precision.name if self.precision else "float32"
+        used = {} if precision == "float32" else {"precision": precision}
+        yield replace(source, parameters=self._provenance | used)
 
     @abstractmethod
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:

@@ -203,7 +203,7 @@ def test_flow(call: Call, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("backend", "order"), [("raft", "rrr3rrw3w"), ("sam2", "rr2rrw2rw1w")], ids=["raft", "sam2"]
+    ("backend", "order"), [("raft", "rrrrr5w"), ("sam2", "rr2rrw2rw1w")], ids=["raft", "sam2"]
 )
 def test_a_prior_gets_batches_that_are_read_while_it_computes(
     call: Call, backend: str, order: str, tmp_path: Path

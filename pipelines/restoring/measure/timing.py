@@ -184,23 +184,14 @@ def _measure_plain(
 def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale: int) -> Timing:
     """Add the time that a model takes to compute priors of a clip, per restored frame.
 
-    It is measured after a warm-up, on as many frames as it does in `REPEAT_SECONDS`. The delay
-    grows by the priors of a frame and of all the later ones that the network waits for.
+    It is measured after a warm-up, on as many frames as it does in `REPEAT_SECONDS`; SAM and RAFT
+    on a GPU do the whole clip. The delay grows by the priors of a frame and of all the later ones
+    that the network waits for.
 
     Raises:
         VSRError: the weights of the model cannot be used.
     """
-    # Flow and a user's prior are computed in batches, so whole batches are timed.
-    batch = model.batch if isinstance(model, params.Raft) else 1
-    if isinstance(model, params.OwnPrior):
-        batch = min(model.frames_per_call or len(clip.frames), len(clip.frames))
-        model = model.model_copy(update={"batch": batch})
-    priors = computed.worker(model, timing.device).stream(cycle(clip.frames), clip.lr)
-    deque(islice(priors, batch), maxlen=0)
-    began, count = time.perf_counter(), 0
-    while count < len(clip.frames) and time.perf_counter() - began < REPEAT_SECONDS:
-        count += len(list(islice(priors, batch)))
-    seconds = (time.perf_counter() - began) / count / time_scale
+    seconds = _prior_time(model, clip, timing.device) / time_scale
     times = timing.model_dump(
         include={
             "seconds_per_frame",
@@ -217,6 +208,28 @@ def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale
     throughput = timing.throughput and 1 / (1 / timing.throughput + seconds)
     of_all = seconds + (timing.prior_seconds or 0)
     return timing.model_copy(update=longer | {"throughput": throughput, "prior_seconds": of_all})
+
+
+def _prior_time(model: computed.Model, clip: Footage, device: str) -> float:
+    """Return the seconds that a model takes for the prior of one frame of the clip."""
+    if device == "cuda" and isinstance(model, params.Sam | params.Raft):
+        # A GPU chooses its own batches, so the whole clip is timed.
+        worker = computed.worker(model, device)
+        for _ in range(2):  # the first pass warms up
+            began = time.perf_counter()
+            deque(worker.stream(clip.frames, clip.lr), maxlen=0)
+        return (time.perf_counter() - began) / len(clip.frames)
+    # Flow and a user's prior are computed in batches, so whole batches are timed.
+    batch = model.batch if isinstance(model, params.Raft) else 1
+    if isinstance(model, params.OwnPrior):
+        batch = min(model.frames_per_call or len(clip.frames), len(clip.frames))
+        model = model.model_copy(update={"batch": batch})
+    priors = computed.worker(model, device).stream(cycle(clip.frames), clip.lr)
+    deque(islice(priors, batch), maxlen=0)
+    began, count = time.perf_counter(), 0
+    while count < len(clip.frames) and time.perf_counter() - began < REPEAT_SECONDS:
+        count += len(list(islice(priors, batch)))
+    return (time.perf_counter() - began) / count
 
 
 def _shorten_clip(network: Network, clip: Footage, passes: Passes, device: str) -> Footage:

@@ -96,7 +96,9 @@ def test_images_have_the_versions_that_are_tested() -> None:
     locked = {
         line.split("==")[0].lower() for line in (ROOT / "constraints.txt").read_text().splitlines()
     }
-    assert set(installed.split()) <= locked
+    assert {re.sub(r'"|\[.*', "", each) for each in installed.split()} <= locked
+    (ours,) = re.findall(r'"(mlflow\[.*\])==', (ROOT / "pyproject.toml").read_text())
+    assert f'"{ours}"' in installed
     assert f"python:{sys.version_info[0]}.{sys.version_info[1]}-slim" in dockerfile
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from pipelines.support.disk import atomic
@@ -19,6 +20,8 @@ class WrongChecksum(VSRError):
 def download(name: str, url: str, target: Path, sha256: str) -> None:
     """Download a file to a temporary name next to the target, verify it and rename it.
 
+    A download that breaks off is resumed by the next call.
+
     Args:
         name: name of the weights, for the error message.
         url: address of the file.
@@ -33,8 +36,17 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
     descriptor, temporary = tempfile.mkstemp(prefix=f".{target.name}-", dir=target.parent)
     os.close(descriptor)
     partial = Path(temporary)
+    # Renaming claims the unfinished file, so that two processes never append to the same one.
+    unfinished = atomic.temporary_path(target, ".partial")
+    with suppress(FileNotFoundError):
+        unfinished.replace(partial)
     try:
-        fetch(url, partial)
+        try:
+            fetch(url, partial)
+        except BaseException:
+            if partial.stat().st_size:
+                partial.replace(unfinished)
+            raise
         actual = digest(partial)
         if not actual.startswith(sha256):
             raise WrongChecksum(

@@ -25,6 +25,12 @@ _CHUNK = 2**16
 _TIMEOUT = 30.0
 _PAGE = 2**20
 """The maximum number of bytes to read of a web page."""
+_BUSY = (408, 429, 500, 502, 503, 504)
+"""The statuses with which a server or a proxy says that a later request may succeed."""
+_RETRIES = 5
+_PAUSE_SECONDS = 2.0
+"""It doubles with each retry, so that all pauses together last a minute."""
+_LONGEST_PAUSE_SECONDS = 120
 
 
 class Unreachable(Exception):
@@ -39,8 +45,8 @@ def cache() -> Path:
 def fetch(url: str, file: Path) -> None:
     """Download `url` to `file`, resuming after the bytes that the file already contains.
 
-    A broken connection is retried as long as each attempt makes progress. After an error, the
-    partial file is kept.
+    A broken connection is retried as long as each attempt makes progress, and a busy server is
+    asked again after a pause. After an error, the partial file is kept.
 
     Raises:
         Unreachable: the server has no such file or answers with a web page, the connection fails,
@@ -51,7 +57,7 @@ def fetch(url: str, file: Path) -> None:
 
     check_allowed(url)
     file.touch()
-    with requests.Session() as session:
+    with _session() as session:
         while True:
             previous_size = file.stat().st_size
             try:
@@ -59,6 +65,27 @@ def fetch(url: str, file: Path) -> None:
             except requests.RequestException as error:
                 if file.stat().st_size <= previous_size:
                     raise Unreachable(_reason(error)) from error
+
+
+def _session() -> requests.Session:
+    """A session that repeats a request while the server is busy, as late as `Retry-After` says."""
+    import requests
+    from requests.adapters import HTTPAdapter, Retry
+
+    retry = Retry(
+        total=_RETRIES,
+        connect=0,  # a machine without internet must be told so at once
+        read=False,
+        other=0,
+        status_forcelist=_BUSY,
+        backoff_factor=_PAUSE_SECONDS,
+        retry_after_max=_LONGEST_PAUSE_SECONDS,
+        raise_on_status=False,
+    )
+    session = requests.Session()
+    for scheme in "http://", "https://":
+        session.mount(scheme, HTTPAdapter(max_retries=retry))
+    return session
 
 
 def check_allowed(url: str) -> None:

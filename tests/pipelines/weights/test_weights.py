@@ -1,5 +1,5 @@
-"""Weights from a local folder, the cache or a download: only verified files are used, and no
-partial file remains.
+"""Weights from a local folder, the cache or a download: only verified files are used, and an
+unfinished download is resumed.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from models.common.weights import prefix
 from pipelines import params, weights
 from pipelines.report.papers import published
 from pipelines.report.papers.citations import TEST_SETS
+from pipelines.support.disk import downloads
 from pipelines.support.errors import VSRError
 from pipelines.weights import REGISTRY, Weights, catalogue, checkpoint, find, resolve
 from pipelines.weights.registry import network_weights
@@ -33,14 +34,29 @@ def sha256(content: bytes) -> str:
 
 
 class Publisher(http.server.BaseHTTPRequestHandler):
-    """Serves `CONTENT`; under `/short/` the connection breaks off in the middle."""
+    """Serves `CONTENT`; under `/short/` the connection breaks off in the middle.
+
+    The first requests get the statuses in `refusals`.
+    """
 
     asked: list[str] = []
+    refusals: list[int] = []
 
     def do_GET(self) -> None:
         self.asked.append(self.path)
         if self.path.startswith("/none/"):
             self.send_error(404)
+            return
+        if self.refusals:
+            self.send_error(self.refusals.pop(0))
+            return
+        if not self.path.startswith("/short/") and (wanted := self.headers["Range"]):
+            start = int(wanted.removeprefix("bytes=").removesuffix("-"))
+            self.asked.append(wanted)
+            self.send_response(206)
+            self.send_header("Content-Range", f"bytes {start}-{len(CONTENT) - 1}/{len(CONTENT)}")
+            self.end_headers()
+            self.wfile.write(CONTENT[start:])
             return
         self.send_response(200)
         self.send_header("Content-Length", str(len(CONTENT)))
@@ -55,7 +71,7 @@ class Publisher(http.server.BaseHTTPRequestHandler):
 
 @pytest.fixture
 def publisher() -> Iterator[str]:
-    Publisher.asked = []
+    Publisher.asked, Publisher.refusals = [], []
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Publisher) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
@@ -99,7 +115,7 @@ def test_downloads_once_and_keeps_it(
         ("/none", sha256(CONTENT), "HTTP 404"),
     ],
 )
-def test_a_bad_download_leaves_nothing(
+def test_a_bad_download_is_not_used(
     publisher: str,
     cache: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -112,10 +128,22 @@ def test_a_bad_download_leaves_nothing(
         weights.Missing, match=sentence
     ):  # which --skip-missing names and leaves out
         resolve("toy")
-    assert list(cache.iterdir()) == []
+    assert [path.name for path in cache.iterdir()] == [".toy.pth.partial"] * (folder == "/short")
 
 
-def test_a_download_cut_by_the_user_leaves_nothing(
+def test_a_busy_server_is_asked_again(
+    publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(downloads, "_PAUSE_SECONDS", 0)
+    publish(monkeypatch, publisher)
+    Publisher.refusals = [503] * 6 + [429, 503]
+    with pytest.raises(weights.Missing, match="HTTP 503"):
+        resolve("toy")
+    assert resolve("toy").read_bytes() == CONTENT
+    assert len(Publisher.asked) == 9
+
+
+def test_a_download_cut_by_the_user_is_resumed(
     publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def cut(response, size):
@@ -123,10 +151,12 @@ def test_a_download_cut_by_the_user_leaves_nothing(
         raise KeyboardInterrupt
 
     publish(monkeypatch, publisher)
-    monkeypatch.setattr(requests.Response, "iter_content", cut)
-    with pytest.raises(KeyboardInterrupt):
+    with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):
+        patched.setattr(requests.Response, "iter_content", cut)
         resolve("toy")
-    assert list(cache.iterdir()) == []
+    assert resolve("toy").read_bytes() == CONTENT
+    assert Publisher.asked[-1] == "bytes=100-"
+    assert [path.name for path in cache.iterdir()] == ["toy.pth"]
 
 
 def test_the_local_folder_comes_first(

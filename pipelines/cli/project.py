@@ -118,6 +118,7 @@ def repro(
     from pipelines.params import controls
     from pipelines.runtime import ledger
     from pipelines.runtime.dvc import releases
+    from pipelines.runtime.ray import job_folder
     from pipelines.runtime.scheduler.repro import REPORT
     from pipelines.runtime.scheduler.repro import repro as reproduce
     from pipelines.workspace.creation import ensure_repository
@@ -150,6 +151,7 @@ def repro(
     if dry:
         _describe_comparisons(loaded, targets)
     ensure_repository(root)
+    push = push or (not dry and job_folder.must_push(root))
     if not reproduce(
         root, jobs, targets or (), suites, dry=dry, pull=pull, push=push, skip_missing=skip_missing
     ):

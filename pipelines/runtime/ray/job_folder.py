@@ -1,4 +1,4 @@
-"""Keeps checkpoints and MLflow's runs of a `ray job submit --working-dir` outside its folder.
+"""Keeps the results, checkpoints and runs of a `ray job submit --working-dir` beyond its folder.
 
 Ray unpacks a workspace into a temporary folder, and into another one after any edit.
 """
@@ -13,7 +13,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from pipelines.runtime import experiments
+from pipelines.runtime.storage import remote
 from pipelines.support import layout, settings
+from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.training import saved_network
 
@@ -23,6 +25,28 @@ _UNPACKED = "working_dir_files"
 """The folder in which Ray unpacks the `working_dir` of every job."""
 
 _STORE = "MLFLOW_TRACKING_URI"
+
+
+def must_push(root: Path) -> bool:
+    """Whether Ray will delete the workspace `root`, so that only uploaded results last.
+
+    Raises:
+        VSRError: it will, and there is no default DVC remote to upload them to.
+    """
+    if not _is_unpacked(root):
+        return False
+    with remote.open_repo(root) as repo:
+        has_remote = "remote" in repo.config["core"]
+    if not has_remote:
+        raise VSRError(
+            "Ray deletes this job's folder when it ends, and the workspace has no DVC remote for "
+            "the results: run `dvc remote add --default NAME URL`, and submit the job again."
+        )
+    return True
+
+
+def _is_unpacked(root: Path) -> bool:
+    return _UNPACKED in root.parts and not experiments.is_copy(root)
 
 
 @contextmanager
@@ -35,7 +59,7 @@ def outlasting(root: Path, push: bool) -> Iterator[None]:
         push: whether the block uploads its results. After it, the checkpoints of the finished
             trainings are then deleted.
     """
-    if _UNPACKED not in root.parts or experiments.is_copy(root):
+    if not _is_unpacked(root):
         yield
         return
     home = Path(settings.JOBS.get()).expanduser().resolve()
@@ -44,8 +68,6 @@ def outlasting(root: Path, push: bool) -> Iterator[None]:
     unset = {name: value for name, value in defaults.items() if not os.environ.get(name)}
     if _STORE in unset:
         log.warning(f"note: {_STORE} is not set, so the runs go to {home}/mlflow.db on this node.")
-    if not push:
-        log.warning("warning: Ray will delete this job's folder: add --push to keep the results.")
     with with_items(os.environ, unset):
         yield
     if push:

@@ -8,6 +8,9 @@ from contextlib import closing
 
 import pytest
 
+from pipelines.cli import project as cli
+from pipelines.runtime.scheduler import repro as scheduler
+from pipelines.support.errors import VSRError
 from pipelines.training import state
 from tests.support import choices
 from tests.support.project import TRAIN, smallest, wait_for, workspace
@@ -47,3 +50,18 @@ def test_a_stopped_job_resumes_in_another_folder(tmp_path):
     assert not any((tmp_path / "jobs/checkpoints").iterdir())
     with closing(sqlite3.connect(tmp_path / "jobs/mlflow.db")) as database:
         assert database.execute("SELECT status FROM runs").fetchall() == [("FINISHED",)]
+
+
+@pytest.mark.slow
+def test_a_job_uploads_its_results_unasked_and_is_refused_without_a_remote(tmp_path, monkeypatch):
+    (tmp_path / "working_dir_files").mkdir()
+    project = workspace(tmp_path / "working_dir_files" / "job", {})
+    monkeypatch.chdir(project.root)
+    pushes = []
+    monkeypatch.setattr(scheduler, "repro", lambda *_, push, **__: pushes.append(push) or True)
+    with pytest.raises(VSRError, match="run `dvc remote add --default NAME URL`"):
+        cli.repro(["code"])
+    cli.repro(["code"], dry=True)
+    project.run("dvc", "remote", "add", "--default", "store", str(tmp_path / "remote"))
+    cli.repro(["code"])
+    assert pushes == [False, True]

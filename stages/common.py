@@ -18,7 +18,7 @@ from pipelines import params
 from pipelines.graph.kind import Entry, Located, StageKind
 from pipelines.graph.study import Study
 from pipelines.own_code import observed
-from pipelines.runtime import keyed_code, resources
+from pipelines.runtime import credentials, keyed_code, resources
 from pipelines.runtime.dependencies import our_code, snapshots
 from pipelines.runtime.dvc import cells_file, lineage
 from pipelines.runtime.hooks import hook
@@ -202,6 +202,7 @@ def begin(job: Job) -> lineage.Stage:
     """
     # The entry comes from params.yaml, whose errors we report more clearly than DVC does.
     name = job.kind.stage(job.entry.key)
+    credentials.refuse_in(job.loaded.expanded.tree)
     if "DVC_STAGE" not in os.environ:  # started by hand, so nothing has prepared the workspace
         hook.prepare(ROOT, ["repro", "--single-item", name])
     cells_file.refresh_params(ROOT, job.kind, job.entry, job.loaded)

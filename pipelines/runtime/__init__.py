@@ -22,7 +22,7 @@ Each row imports only from the rows below it, which import-linter checks.
 | `branches.py` | finds the git branch that a run belongs to |
 | `experiments.py`, `shortcuts/` | the copy in which `dvc exp run` works; patches of DVC and Ray |
 | `dependencies/` | the fingerprints of code |
-| `git.py`, `ledger.py`, `periodic.py`, `processes.py`, `repository.py`, `resources.py` | small helpers |
+| `credentials.py`, `git.py`, `ledger.py`, `periodic.py`, `processes.py`, `repository.py`, `resources.py` | small helpers |
 
 A fault loses no finished work, and the same command then does the rest. The tests cause each of
 these:

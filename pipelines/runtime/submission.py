@@ -34,8 +34,9 @@ from pathlib import Path
 from pipelines import params
 from pipelines.graph.study import checksum_file
 from pipelines.own_code import observed
+from pipelines.params import yaml_files
 from pipelines.params.inheritance import DEFAULTS
-from pipelines.runtime import branches, job
+from pipelines.runtime import branches, credentials, job
 from pipelines.runtime.dependencies import named_files
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.dvc import lockfile
@@ -186,6 +187,8 @@ def submission(
                 "in the environment of the cluster."
             )
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
+    for file in (root / "params.yaml", *(root / file for file in params.FILES.values())):
+        credentials.refuse_in(yaml_files.read(file) if file.is_file() else {})
     diff, diff_without_lock, files, untracked = _edits(root)
     edited = hashlib.sha256(diff_without_lock).hexdigest()[:8] if diff_without_lock else ""
     checksums = sorted(root.glob(checksum_file("*").as_posix()))

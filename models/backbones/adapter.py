@@ -30,6 +30,11 @@ class Adapter(Network):
     network: nn.Module
     output: int | str | None = None
 
+    @property
+    def last_layer(self) -> nn.Module | None:
+        """The module's attribute `last`; see `Network`."""
+        return getattr(getattr(self, "network", None), "last", None)
+
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
         if state.keys() & self.state_dict().keys():
             return state

@@ -11,7 +11,7 @@ a corpus's side information (`priors/given.py`), unless it is of one of our kind
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -31,6 +31,13 @@ WHOLE = slice(None)
 
 OWN = "own"
 """The `backend` of a user's own prior, and the column of its store."""
+
+
+NO_MASKS = (
+    "no frame has a mask, so nothing guides the network: lower the prior's `pred_iou_threshold` or "
+    "`stability_threshold`, use larger frames, or choose another prior"
+)
+"""What is said of clips in which a segmenter has found nothing."""
 
 
 def _identity(planes: np.ndarray) -> np.ndarray:
@@ -285,6 +292,15 @@ def clip_planes(kind: Kind, store: Store, clip: str) -> Iterator[np.ndarray]:
     return (frame_planes(kind, store, clip, index) for index in range(store.clips[clip].frames))
 
 
+def has_masks(store: Store, clips: Iterable[str]) -> bool:
+    """Whether any frame of these clips has a mask, in a store for the keyword `masks`."""
+    for clip in clips:
+        (column,) = of_store("masks", store, clip).columns
+        if any(masks.any() for masks in store.frames(clip, column)):
+            return True
+    return False
+
+
 def flip(
     kind: Kind, planes: np.ndarray, *, horizontal: bool, vertical: bool, transpose: bool
 ) -> np.ndarray:
@@ -347,8 +363,9 @@ def provenance(store: Store) -> dict[str, object] | None:
     All its clips share them.
     """
     for clip in store.clips.values():
-        # Rendered clips also have a `crop`, which differs between them.
-        return {key: value for key, value in clip.attributes.parameters.items() if key != "crop"}
+        # These differ between rendered clips, and between the devices that compute a prior.
+        own = "crop", "precision"
+        return {key: value for key, value in clip.attributes.parameters.items() if key not in own}
     return None
 
 

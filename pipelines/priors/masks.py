@@ -14,17 +14,14 @@ import numpy as np
 
 from pipelines import params, weights
 from pipelines.clips.store import Frame, Store
-from pipelines.priors import sam
+from pipelines.priors import kinds, sam
 from pipelines.priors.worker import PriorWorker
 from pipelines.support.machine.memory import if_out_of_memory
 
 log = logging.getLogger(__name__)
 
-NONE_FOUND = (
-    "no frame has a mask, so nothing guides the network: lower the prior's `pred_iou_threshold` or "
-    "`stability_threshold`, or use larger frames."
-)
-"""The warning about a segmenter that finds nothing. Only SAM can fail in this way."""
+NONE_FOUND = f"{kinds.NO_MASKS}."
+"""The warning about a segmenter that finds nothing. A training on such masks is refused."""
 
 Model = params.Sam | params.Felzenszwalb
 
@@ -50,6 +47,8 @@ class Masks(PriorWorker):
         self._segment: sam.Segmenter | Segmenter = (
             sam.Segmenter(model, device) if isinstance(model, params.Sam) else _felzenszwalb(model)
         )
+        if isinstance(self._segment, sam.Segmenter):
+            self.precision = self._segment.precision
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:
         """Yield the largest `masks` and their `scores` for each of the frames, (H, W, 3) uint8."""

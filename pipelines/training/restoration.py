@@ -16,6 +16,7 @@ import torch
 from torch import Tensor, nn
 
 from models import Network
+from models.common.padded_priors import repeated, window_of
 from pipelines import networks
 from pipelines.degradations.draw import hr_frames_needed
 from pipelines.params import Training
@@ -26,8 +27,9 @@ from pipelines.support.errors import VSRError
 from pipelines.training import validation
 from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.captions import Captions
-from pipelines.training.batches.dropped_frames import fed_frames, frames_to_feed
+from pipelines.training.batches.dropped_frames import DroppedFrames, fed_frames, frames_to_feed
 from pipelines.training.batches.latents import LATENTS
+from pipelines.training.batches.pair_checks import check_order
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
 from pipelines.training.loop import AUTOCAST
@@ -59,11 +61,13 @@ class Restoration:
     """
 
     def __init__(self, network: Network, training: Training, source: Source) -> None:
-        _check(network, training, source)
+        check_recipe(network, training)
+        _check_source(network, source)
         self.network, self.training, self.source = network, training, source
         self.step = 0
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
-        self.views, short_clip_notes = _long_enough(network, training, source.views)
+        self._validated = _validated_source(network, training, source)
+        self.views, short_clip_notes = _long_enough(network, training, self._validated)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
         self.notes += groups.unmatched(network, training)
         self.processes = getattr(source, "processes", None)
@@ -184,16 +188,12 @@ class Restoration:
     ) -> tuple[float, validation.Compared]:
         """Restore a view's centre crop; return its scale and the comparison with the HR frames.
 
-        All frames of the crop are compared, or only the middle one if the network restores windows.
+        Every network is compared on all frames of the crop, so that trainings with the same
+        `validate_on` have comparable scores.
         """
-        clip = self.source.middle(view, device)
+        clip = self._validated.middle(view, device)
         if self.captions:
             self.captions.tell_clip(network, view.clip.name)
-        if self.network.window is not None:
-            first = (len(clip["lr"]) - self.network.window) // 2
-            clip = {
-                name: frames[first : first + self.network.window] for name, frames in clip.items()
-            }
         lr, hr = clip["lr"], clip["hr"]
         # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not
         # fit.
@@ -206,13 +206,11 @@ class Restoration:
                 **self._size(hr),
             )
         restored = restored.float() if dtype else restored
-        middle = (
-            slice(None) if self.network.window is None else slice(len(lr) // 2, len(lr) // 2 + 1)
-        )
-        shown = _cross_faded(lr[middle], self.network.time_scale)
+        restored = restored[:: self.network.time_scale // self._validated.time_scale]
+        shown = _cross_faded(lr, self._validated.time_scale)
         name = view.clip.name
         score = partial(self.by_metric.score, name, device=device) if self.by_metric else None
-        return view.scale, validation.compare(name, shown, restored, hr[middle], view.shown, score)
+        return view.scale, validation.compare(name, shown, restored, hr, view.shown, score)
 
     def summary(
         self, found: list[tuple[float, validation.Compared]], step: int
@@ -260,23 +258,32 @@ class Restoration:
     ) -> Tensor:
         """Restore a clip (T, 3, h, w) as in training, mirrored in time if the recipe says so.
 
+        A clip that is too short for the network gets its last frame repeated.
+
         Args:
             priors: (T, C, h, w) each, by name.
             size: the keyword `size` of networks for any scale.
 
         Returns:
-            (`network.output_frames(T)`, 3, H, W), or (1, 3, H, W) for the middle frame of a window.
+            (`network.output_frames(T)`, 3, H, W).
         """
-        inputs = {"lr": lr[None], **{name: prior[None] for name, prior in priors.items()}}
+        count, window = len(lr), self.network.window
+        clip, of_clip = lr[None], {name: prior[None] for name, prior in priors.items()}
+        if count < (needed := _fewest_frames(self.network, self.training)):
+            order = [min(t, count - 1) for t in range(needed)]
+            clip = clip[:, order]
+            of_clip = {name: repeated(name, prior, order) for name, prior in of_clip.items()}
+        if window is not None:
+            windows = (window_of(clip, of_clip, t, window) for t in range(count))
+            return torch.cat([network(frames, **given, **size) for frames, given in windows])
+        inputs = {"lr": clip, **of_clip}
         if self.training.mirror:
             inputs = mirrored(inputs)
-        output = network(inputs.pop("lr"), **inputs, **size)
-        if self.network.window is not None:
-            return output
+        output = network(inputs.pop("lr"), **inputs, **size)[0]
+        frames = self.network.output_frames(count)
         if not self.training.mirror:
-            return output[0]
-        frames = self.network.output_frames(len(lr))
-        return (output[0][:frames] + output[0][-frames:].flip(0)) / 2
+            return output[:frames]
+        return (output[:frames] + output[-frames:].flip(0)) / 2
 
     def _target(self, clip: Tensor) -> Tensor:
         """Return the target frames of HR clips (N, T, ...): all, or a window's middle (N, ...)."""
@@ -298,12 +305,13 @@ def _cross_faded(clip: Tensor, time_scale: int) -> Tensor:
     return torch.stack(frames) if time_scale > 1 else clip
 
 
-def _check(network: Network, training: Training, source: Source) -> None:
-    """Check that the recipe and the clips fit the network.
+def check_recipe(network: Network, training: Training) -> None:
+    """Check that a recipe fits a network, which needs no clips and no weights.
 
     Raises:
-        VSRError: the clip length, mirroring, discriminator, scale or frame rate does not fit.
+        VSRError: the clip length, the order of the frames or the discriminator does not fit.
     """
+    check_order(network, training)
     length = training.clip_length
     if network.window is not None and length != network.window:
         raise VSRError(
@@ -324,6 +332,15 @@ def _check(network: Network, training: Training, source: Source) -> None:
         raise VSRError(
             f"the network needs at least {needed} frames: raise `clip_length` from {length}."
         )
+    if network.time_scale > 1 and training.mirror:
+        raise VSRError(
+            "the network interpolates frames, and a mirrored clip has none to interpolate where it "
+            "turns back: set `mirror` to false."
+        )
+
+
+def _check_source(network: Network, source: Source) -> None:
+    """Raise `VSRError` unless the clips have the network's scale and frame rate."""
     if not network.any_scale and source.scale != network.scale:
         clip_scale = (
             "a different scale in every step"
@@ -333,11 +350,6 @@ def _check(network: Network, training: Training, source: Source) -> None:
         raise VSRError(
             f"the network has the scale {network.scale:g} and the LR clips have {clip_scale}: "
             "train it on clips of its scale, or correct `scale` in its class or profile."
-        )
-    if network.time_scale > 1 and training.mirror:
-        raise VSRError(
-            "the network interpolates frames, and a mirrored clip has none to interpolate where it "
-            "turns back: set `mirror` to false."
         )
     if source.time_scale != network.time_scale:
         kept = "all frames" if source.time_scale == 1 else f"one of {source.time_scale} frames"
@@ -353,16 +365,36 @@ def _check(network: Network, training: Training, source: Source) -> None:
         )
 
 
+def _validated_source(network: Network, training: Training, source: Source) -> Source:
+    """Return the source of the clips to validate on.
+
+    A network that is trained with `drop_frames` gets all frames, as the other networks and its
+    tests do. That would show nothing if it learns only to interpolate, so then it does not.
+    """
+    of_result = any(getattr(loss, "of", None) in (None, RESTORED) for loss in training.losses)
+    learns_to_upscale = of_result and (network.any_scale or network.scale != 1)
+    return source.whole if isinstance(source, DroppedFrames) and learns_to_upscale else source
+
+
+def _fewest_frames(network: Network, training: Training) -> int:
+    """Return how many frames a clip needs, before the recipe mirrors it."""
+    return max(network.window or 1, -(-network.min_frames // (2 if training.mirror else 1)))
+
+
 def _long_enough(
-    network: Network, training: Training, views: list[View]
+    network: Network, training: Training, source: Source
 ) -> tuple[list[View], list[Note]]:
-    """Return the views with enough frames for the network, and a note that names the others.
+    """Return the views that can be validated on, and a note that names the others.
+
+    Stored clips with all their frames always can, so that all networks get the same ones.
 
     Raises:
         VSRError: `validate_on` has too few frames, or no validation clip is long enough.
     """
-    needed = max(network.window or 1, -(-network.min_frames // (2 if training.mirror else 1)))
-    needed = frames_to_feed(network, training, needed)
+    views = source.views
+    if source.time_scale == 1 and not training.degradation:
+        return views, []
+    needed = frames_to_feed(network, training, _fewest_frames(network, training))
     if training.validated_frames < needed:
         raise VSRError(
             f"the network needs at least {needed} frames: raise `frames` of `validate_on` from "

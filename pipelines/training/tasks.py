@@ -25,9 +25,9 @@ from pipelines.training.batches.samplers import Source, source
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.initial import (
-    Layer,
     initialise_near_base,
     initialise_unset,
+    output_layer,
     recorded_draws,
 )
 from pipelines.training.starts.warm_start import begin_with
@@ -130,8 +130,12 @@ def task_on(
 
 def _part(clips: Clips, training: Training, network: Network) -> Part:
     hr, lr, priors = clips.open(network)
-    frames = sum(clip.frames for clip in hr.clips.values() if clip.attributes.split == "train")
-    drawn = source(training, hr, lr, priors, clips.cuts)
+    # A window sets the length of a sample, which must not decide which clips are held out.
+    held_frames = training.validate_on.frames if network.window and training.validate_on else None
+    drawn = source(training, hr, lr, priors, clips.cuts, held_frames)
+    frames = sum(
+        len(shot) * hr.clip(clip.name).frames // clip.frames for clip, shot in drawn.clip_set.shots
+    )
     return Part(drawn, str(clips.lr or clips.hr), frames, clips.prefix)
 
 
@@ -167,7 +171,7 @@ def _initialise(
         created = networks.restorer(networks.create(network, **options))
     notes = []
     if training.initial == "near_base":
-        if not isinstance(created.last_layer, Layer):
+        if output_layer(created) is None:
             unmet = "its recipe has `initial: near_base`, but it has no layer `last`"
             notes.append(Note(f"{unmet}, so it began with its own initialisation"))
         elif is_foreign(created):

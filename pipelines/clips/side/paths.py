@@ -7,11 +7,10 @@ for the last frame, and backward flow and motion need none for the first.
 
 from __future__ import annotations
 
-import logging
 import os
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import combinations
 from pathlib import PurePosixPath
 
@@ -28,8 +27,6 @@ from pipelines.clips.corpora.source_clips import (
 from pipelines.clips.export import exported_names
 from pipelines.clips.places import Entries, Place, natural
 from pipelines.support.errors import VSRError
-
-log = logging.getLogger(__name__)
 
 _TO_NEXT = ("flow_forward", "occlusion_forward")
 _TO_PREVIOUS = ("flow_backward", "occlusion_backward", "motion")
@@ -76,14 +73,6 @@ def _to_regex(pattern: PurePosixPath) -> re.Pattern[str]:
     return re.compile("".join(_WILDCARDS.get(part, re.escape(part)) for part in parts))
 
 
-@dataclass(frozen=True)
-class _Found:
-    """The files of one side of one clip, and whether only their order paired them with its frames."""
-
-    files: SideFiles
-    by_order: bool = False
-
-
 def attach(
     clips: Sequence[SourceClip], source: Place, patterns: Mapping[str, str]
 ) -> list[SourceClip]:
@@ -101,22 +90,13 @@ def attach(
         found = for_each(search.find, clips, concurrently=True)
         owners: dict[str, str] = {}
         for clip, each in zip(clips, found, strict=True):
-            if owners.setdefault(each.files.pattern, clip.name) != clip.name:
+            if owners.setdefault(each.pattern, clip.name) != clip.name:
                 raise VSRError(
-                    f"the clips {owners[each.files.pattern]} and {clip.name} would both get "
-                    f"{each.files}: give each its own files, with `{{clip}}` in `side.{side}`."
+                    f"the clips {owners[each.pattern]} and {clip.name} would both get "
+                    f"{each}: give each its own files, with `{{clip}}` in `side.{side}`."
                 )
-        if by_order := [owners[each.files.pattern] for each in found if each.by_order]:
-            log.warning(
-                "%s: the files of %s are numbered unlike the frames of %s, so they are paired in "
-                "order.",
-                source,
-                side,
-                listed(by_order, 3),
-            )
         clips = [
-            replace(clip, side=(*clip.side, each.files))
-            for clip, each in zip(clips, found, strict=True)
+            replace(clip, side=(*clip.side, each)) for clip, each in zip(clips, found, strict=True)
         ]
     return list(clips)
 
@@ -131,7 +111,7 @@ class _Search:
         self._has_mask_folders = pattern.stem == "*"
         self._entries: dict[PurePosixPath, Entries] = {}
 
-    def find(self, clip: SourceClip) -> _Found:
+    def find(self, clip: SourceClip) -> SideFiles:
         """Find a clip's files under the first spelling of `{clip}` that has any."""
         for spelling in _spellings(clip):
             pattern = PurePosixPath(self._pattern.replace("{clip}", spelling))
@@ -146,13 +126,13 @@ class _Search:
             f"{clip.name}: add its {self._side}, correct `side.{self._side}`, or exclude the clip."
         )
 
-    def _of_whole_clip(self, file: PurePosixPath) -> _Found | None:
+    def _of_whole_clip(self, file: PurePosixPath) -> SideFiles | None:
         if file.name not in self._list(file.parent).files:
             return None
         layout: SideLayout = "clip" if file.suffix.lower() == ".npy" else "frame"
-        return _Found(SideFiles(self._side, self._source, str(file), layout, ((str(file),),)))
+        return SideFiles(self._side, self._source, str(file), layout, ((str(file),),))
 
-    def _of_frames(self, clip: SourceClip, pattern: PurePosixPath) -> _Found | None:
+    def _of_frames(self, clip: SourceClip, pattern: PurePosixPath) -> SideFiles | None:
         of_frame = pattern.parent if self._has_mask_folders else pattern
         entries = self._list(of_frame.parent)
         before, _, after = of_frame.name.partition("{frame}")
@@ -164,10 +144,10 @@ class _Search:
         if not paths:
             return None
         where = str(self._source / str(pattern))
-        labels, by_order = _pair(clip, sorted(paths, key=natural), self._side, where)
+        labels = _pair(clip, sorted(paths, key=natural), self._side, where)
         by_frame = tuple(() if label is None else self._files(paths[label]) for label in labels)
         layout: SideLayout = "mask" if self._has_mask_folders else "frame"
-        return _Found(SideFiles(self._side, self._source, str(pattern), layout, by_frame), by_order)
+        return SideFiles(self._side, self._source, str(pattern), layout, by_frame)
 
     def _files(self, path: PurePosixPath) -> tuple[str, ...]:
         """The file of a frame, or the files in its folder of masks."""
@@ -197,26 +177,24 @@ def _spellings(clip: SourceClip) -> list[str]:
     return list(dict.fromkeys([clip.name, *exported_names(clip.name), *map("/".join, runs)]))
 
 
-def _pair(
-    clip: SourceClip, labels: list[str], side: str, where: str
-) -> tuple[Sequence[str | None], bool]:
-    """Pair a clip's frames with files: by their names, else by their numbers, else in order.
+def _pair(clip: SourceClip, labels: list[str], side: str, where: str) -> Sequence[str | None]:
+    """Pair a clip's frames with files: by their names, else by their numbers; a video's in order.
 
     Args:
         labels: what stands for `{frame}` in the name of each file, in natural order.
         where: the files' pattern, for messages.
 
     Returns:
-        The label of each frame's file, and whether only the order has paired them. A label is None
-        if the frame has no neighbour for this side to refer to, and no file.
+        The label of each frame's file. It is None if the frame has no neighbour for this side to
+        refer to, and no file.
 
     Raises:
-        VSRError: files are missing or surplus.
+        VSRError: files are missing or surplus, or are numbered unlike the frames.
     """
     as_files = [f"{label}.side" for label in labels]
     if not isinstance(clip.location, Frames):  # a video's frames are counted when they are read
         _check_no_gap(as_files, side, where)
-        return labels, False
+        return labels
     frames = clip.location.names
     stems = [PurePosixPath(name).stem for name in frames]
     by_name = {label: label for label in labels}
@@ -228,10 +206,17 @@ def _pair(
     lacking = [frame for frame, label in zip(frames, matched, strict=True) if label is None]
     surplus = sorted(set(labels).difference(matched), key=natural)
     if not surplus and (not lacking or lacking == _frames_without_neighbour(frames, side)):
-        return matched, False
+        return matched
+    if len(labels) == len(frames) and (len(frames) == 1 or _are_exported(labels, stems)):
+        return labels
     if len(labels) == len(frames):
         _check_no_gap(as_files, side, where)
-        return labels, True
+        # Their order would pair them, but they may as well belong to other frames.
+        raise VSRError(
+            f"{where} is numbered unlike the frames of the clip {clip.name}, from {labels[0]} to "
+            f"{labels[-1]} against {stems[0]} to {stems[-1]}: give each file of {side} the name or "
+            "the number of its frame."
+        )
     if len(labels) < len(frames):
         fault = f"none for {listed(lacking, 3)}"
     else:
@@ -240,6 +225,15 @@ def _pair(
         f"{where} matches {len(labels)} files for the {len(frames)} frames of the clip {clip.name}, "
         f"with {fault}: supply one file of {side} for each frame."
     )
+
+
+def _are_exported(labels: Sequence[str], stems: Sequence[str]) -> bool:
+    """Whether files are numbered by their place in the clip, as `vsr export` does.
+
+    If the frames, with these `stems`, have numbers of the same form, the files may be shifted.
+    """
+    places = [f"{index:08d}" for index in range(len(stems))]
+    return list(labels) == places and not re.fullmatch(r"\d{8}", stems[0])
 
 
 def _frames_without_neighbour(frames: Sequence[str], side: str) -> list[str]:

@@ -90,6 +90,9 @@ class OwnAugmentation:
                 f"{self.piece} must say what happens to the network's priors: set `changes: [lr, "
                 "hr, priors]` if it moves pixels, or else `changes: [lr, hr]`."
             )
+        # Only code that gets the priors can make them follow frames in another order.
+        keeps_order = priors and not (self.entry.takes_pair and "priors" in self.entry.parts)
+        ordered = sample["lr"].clone() if keeps_order else None
         if "priors" not in self.entry.parts:
             priors = {}
         if self.entry.takes_pair:
@@ -98,7 +101,16 @@ class OwnAugmentation:
             changed = self._apply_to_each_part(sample, priors, seed)
         for name, value in changed.items():
             changed[name] = value.contiguous() if name in priors else _like(sample[name], value)
+        if ordered is not None and _is_reordered(ordered, changed.get("lr", ordered)):
+            raise self.reorders()
         return sample | changed
+
+    def reorders(self) -> OwnCodeError:
+        """The error for an augmentation that reorders frames, if the network has priors."""
+        return OwnCodeError(
+            f"{self.piece} changes the order of the frames, which the network's priors cannot "
+            "follow: remove it; the recipe's `reverse: true` plays samples backwards with them."
+        )
 
     def transform(self, clip: Tensor, seed: Seed, time_step: int = 1) -> Tensor:
         """Apply an augmentation with `takes: frame` or `takes: clip` to one clip.
@@ -121,16 +133,16 @@ class OwnAugmentation:
         """Run code with `takes: pair` on a sample; return the changed clips by name."""
         clips = {name: as_float(value) for name, value in sample.items()}
         keywords = {name: clips[name] for name in priors}
-        changed = self._call_with_pair({"lr": clips["lr"], "hr": clips["hr"]}, keywords, seed)
+        changed = self.call_with_pair({"lr": clips["lr"], "hr": clips["hr"]}, keywords, seed)
         # The code takes only one LR and one HR clip. So it is called again with the same seed, with
         # `between` in place of LR, or `sharpened` in place of HR.
         for name, place in ("between", "lr"), ("sharpened", "hr"):
             if name in clips:
                 pair = {"lr": clips["lr"], "hr": clips["hr"], place: clips[name]}
-                changed[name] = self._call_with_pair(pair, keywords, seed)[place]
+                changed[name] = self.call_with_pair(pair, keywords, seed)[place]
         return changed
 
-    def _call_with_pair(self, pair: Batch, priors: Batch, seed: Seed) -> Batch:
+    def call_with_pair(self, pair: Batch, priors: Batch, seed: Seed) -> Batch:
         """Call code with `takes: pair` once, on LR, HR and priors; return its checked results."""
         self.piece.reset(seed)
         try:
@@ -204,6 +216,17 @@ class OwnAugmentation:
                 f"values from {low:.4g} to {high:.4g} instead of RGB from 0 to 1"
             )
         return frames.as_subclass(Tensor).float()
+
+
+def _is_reordered(before: Tensor, after: Tensor) -> bool:
+    """Whether a frame of a clip (T, 3, h, w) has become an exact copy of another one.
+
+    Frames of one colour do not count, as an augmentation may blank a frame.
+    """
+    return any(
+        not frame.equal(original) and frame.diff().any() and any(map(frame.equal, before))
+        for frame, original in zip(after, before, strict=True)
+    )
 
 
 def _like(original: Tensor, frames: Tensor) -> Tensor:

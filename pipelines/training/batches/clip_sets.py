@@ -43,6 +43,7 @@ def clip_set(
     setting: str | None = None,
     hold_out: bool = False,
     cuts: Cuts | None = None,
+    held_frames: int | None = None,
 ) -> ClipSet:
     """Choose a split's training and held-out clips, omitting any too short or small for a crop.
 
@@ -52,6 +53,7 @@ def clip_set(
         hold_out: if the store has no validation split, hold out a quarter of the clips, evenly
             spaced, and at most `MOST_HELD_OUT`. Clips that repeat these are left out.
         cuts: where clips are divided into shots.
+        held_frames: hold out the clips that a training on crops of this many frames would.
 
     Raises:
         VSRError: no clip is left to train on.
@@ -79,10 +81,24 @@ def clip_set(
             f"usable {split} clip and no validation split: add a clip, or set `keep: last` without "
             "`patience`."
         )
-    count = min(MOST_HELD_OUT, max(1, len(clips) // 4))
-    held_out = {clip.name: clip for clip in evenly_spaced(clips, count)}
+    candidates = clips
+    if held_frames:
+        fitting = [
+            clip
+            for clip in store.split(split)
+            if min(fit.size(clip)) >= side
+            and _shots(clip, (cuts or {}).get(clip.name, ()), held_frames)
+        ]
+        candidates = fitting if len(fitting) > 1 else clips
+    count = min(MOST_HELD_OUT, max(1, len(candidates) // 4))
+    held_out = {clip.name: clip for clip in evenly_spaced(candidates, count)}
     notes.append(Note(f"held out for validation: {', '.join(held_out)}"))
     clips = [clip for clip in clips if clip.name not in held_out]
+    if not clips:
+        raise VSRError(
+            f"all {split} clips of {store.path} with `clip_length` {frames} frames are held out "
+            "for `keep: best` or `patience`: add longer clips, or a validation split."
+        )
     copies = repeats(store, [clip.name for clip in clips], store, list(held_out))
     if copies:
         named = listed({name: f"{REPEATS} {twin!r}" for name, twin in copies.items()})

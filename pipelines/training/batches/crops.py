@@ -27,6 +27,7 @@ from pipelines.training.batches.pair_checks import (
     check_axes,
     check_direction,
     check_prior,
+    check_some_mask,
     common_scale,
 )
 from pipelines.training.batches.prefetch import send
@@ -68,7 +69,7 @@ class PairCrops:
         flips: the flips that a crop gets at random.
         reverse: whether to play a crop backwards with probability 1/2.
         intervals: take every n-th frame, with n drawn from these.
-        hold_out, cuts: see `clip_set`, whose result is the attribute `clip_set`.
+        hold_out, cuts, held_frames: see `clip_set`, whose result is the attribute `clip_set`.
         keep_misregistration: flip both crops in place, even if that moves LR against HR.
 
     Raises:
@@ -91,6 +92,7 @@ class PairCrops:
         hold_out: bool = False,
         cuts: Cuts | None = None,
         keep_misregistration: bool = False,
+        held_frames: int | None = None,
     ) -> None:
         self._flips = flips
         self._keep_misregistration = keep_misregistration
@@ -100,12 +102,16 @@ class PairCrops:
         self._crop = crop
         self._seed = seed
         self._priors = priors or {}
-        self.clip_set = clip_set(lr, split, crop, clip_length, hold_out=hold_out, cuts=cuts)
+        self.clip_set = clip_set(
+            lr, split, crop, clip_length, hold_out=hold_out, cuts=cuts, held_frames=held_frames
+        )
         clips = self.clip_set.clips
         self.scale, self.time_scale = common_scale(hr, clips, str(lr.path))
         for clip in clips:
             for name, prior in self._priors.items():
                 check_prior(name, prior, lr, clip)
+        if "masks" in self._priors:
+            check_some_mask(self._priors["masks"], clips)
         if flips and "normals" in self._priors:
             check_axes(self._priors["normals"])
         self._kinds = {

@@ -13,11 +13,11 @@ import torch
 
 from models import Network
 from pipelines.params import Training
-from pipelines.priors import kinds
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.uploads import to_device
 from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.inner_tasks import degraded_again
+from pipelines.training.batches.pair_checks import check_order
 from pipelines.training.batches.samplers import (
     SHARPENED,
     Source,
@@ -58,7 +58,8 @@ class DroppedFrames:
     """The samples of another source, of whose LR frames and priors only every n-th is left.
 
     n is the network's `time_scale`. All LR frames become the target `between`. Frames after the
-    last one that is fed are left out, as the network does not restore them.
+    last one that is fed are left out, as the network does not restore them. `whole` is the other
+    source.
 
     Raises:
         VSRError: the source already drops frames, or a prior relates neighbouring frames.
@@ -70,13 +71,8 @@ class DroppedFrames:
                 f"the LR clips already keep only one of {source.time_scale} frames: remove "
                 "`drop_frames` from the recipe, or train on a degradation that keeps all frames."
             )
-        for name in network.priors:
-            if network.time_scale > 1 and kinds.behaviour(name).to_previous:
-                raise VSRError(
-                    f"the prior {name} relates neighbouring frames, so it is wrong if frames are "
-                    "dropped: replace `drop_frames` with a degradation that has a temporal step."
-                )
-        self._source = source
+        check_order(network, training)
+        self.whole = source
         self.scale = source.scale
         self.time_scale = network.time_scale
         self.views = source.views
@@ -85,10 +81,10 @@ class DroppedFrames:
         self.clip_of = getattr(source, "clip_of", None)
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        return self._dropped(self._source.batch(step, indices, device))
+        return self._dropped(self.whole.batch(step, indices, device))
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
-        clip = self._source.middle(view, device)
+        clip = self.whole.middle(view, device)
         batch = self._dropped({name: frames[None] for name, frames in clip.items()})
         return {name: frames[0] for name, frames in batch.items()}
 
@@ -136,6 +132,6 @@ class DroppedMetaTasks(DroppedFrames):
         return task_batch(tasks)
 
     def _stored(self, step: int, index: int) -> Stored:
-        if isinstance(self._source, Stored):
-            return self._source
-        return cast(_Mix, self._source).part_of(step, index)
+        if isinstance(self.whole, Stored):
+            return self.whole
+        return cast(_Mix, self.whole).part_of(step, index)

@@ -22,7 +22,7 @@ class Part(NamedTuple):
 
     Attributes:
         label: names both in messages.
-        frames: the number of its training frames, which is its weight in the mix.
+        frames: the number of HR frames that its samples are drawn from, which is its weight in the mix.
         prefix: goes before the names of its clips, to tell them from those of other corpora.
     """
 

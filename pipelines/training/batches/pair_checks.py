@@ -4,11 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from models import Network
 from pipelines.clips import fit
 from pipelines.clips.store import Clip, Store
+from pipelines.params import Training
 from pipelines.priors import kinds
 from pipelines.priors.kinds import Kind
 from pipelines.support.errors import VSRError
+
+_ONE_WAY = (
+    "the prior {} only relates frames to the previous one, so clips with it cannot be played "
+    "backwards: {}."
+)
 
 
 def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
@@ -98,20 +105,41 @@ def check_axes(normals: Store) -> None:
         )
 
 
-def check_direction(name: str, kind: Kind, reverse: bool, intervals: Sequence[int]) -> None:
-    """Check that the prior `name` stays valid under the recipe's `reverse` and `intervals`.
+def check_some_mask(masks: Store, clips: Sequence[Clip]) -> None:
+    """Check that a store of masks has at least one for these training clips.
+
+    Raises:
+        VSRError: it has none, so the network would be trained without its guidance.
+    """
+    if not kinds.has_masks(masks, [clip.name for clip in clips]):
+        raise VSRError(f"in the training clips of {masks.path}, {kinds.NO_MASKS}.")
+
+
+def check_order(network: Network, training: Training) -> None:
+    """Check that a network's priors stay valid in each order that a recipe gives to the frames.
 
     For example, the flow to the next frame is wrong if that frame is skipped.
 
     Raises:
-        VSRError: it does not stay valid.
+        VSRError: one does not stay valid.
     """
-    if reverse and len(kind.to_next) != len(kind.to_previous):
-        raise VSRError(
-            f"the prior {name} only relates frames to the previous one, so clips with it cannot be "
-            "played backwards: leave `reverse` out."
-        )
-    if max(intervals) > 1 and (kind.to_next or kind.to_previous):
+    for name in network.priors:
+        kind = kinds.behaviour(name)
+        check_direction(name, kind, bool(training.reverse), training.intervals or (1,))
+        if training.mirror and kind.to_previous and not kind.to_next:
+            raise VSRError(_ONE_WAY.format(name, "set `mirror` to false"))
+        if training.drop_frames and network.time_scale > 1 and kind.to_previous:
+            raise VSRError(
+                f"the prior {name} relates neighbouring frames, so it is wrong if frames are "
+                "dropped: replace `drop_frames` with a degradation that has a temporal step."
+            )
+
+
+def check_direction(name: str, kind: Kind, reverse: bool, intervals: Sequence[int]) -> None:
+    """Do what `check_order` does, for one prior and the recipe's `reverse` and `intervals`."""
+    if reverse and kind.to_previous and not kind.to_next:
+        raise VSRError(_ONE_WAY.format(name, "leave `reverse` out"))
+    if max(intervals) > 1 and kind.to_previous:
         raise VSRError(
             f"the prior {name} relates neighbouring frames, so it is wrong if frames are skipped: "
             "leave `intervals` out."

@@ -93,8 +93,8 @@ class Stored:
 
     Args:
         training: the recipe.
-        hr, lr, priors, cuts: as `PairCrops`. The split `train` must have clips. Validation uses the
-            held-out clips if there are any, else those of `validation.clips`.
+        hr, lr, priors, cuts, held_frames: as `PairCrops`. The split `train` must have clips.
+            Validation uses the held-out clips if there are any, else those of `validation.clips`.
 
     Raises:
         VSRError: the stores do not belong together, or do not fit the recipe.
@@ -107,6 +107,7 @@ class Stored:
         lr: Store,
         priors: Mapping[str, Store] | None = None,
         cuts: Cuts | None = None,
+        held_frames: int | None = None,
     ) -> None:
         self._hr = hr
         self._lr = lr
@@ -126,7 +127,9 @@ class Stored:
             hold_out=training.selects,
             cuts=cuts,
             keep_misregistration=bool(training.keep_misregistration),
+            held_frames=held_frames,
         )
+        self.clip_set = self._crops.clip_set
         self.notes = self._crops.notes
         if set(self._crops.offsets.found.values()) != {CENTRED}:
             self.notes += _off_centre_notes(training)
@@ -245,7 +248,8 @@ class Degraded:
                 "a `degradation` with a range of scales may have no other step that resizes "
                 "frames: remove that step."
             )
-        self.notes = list(self._crops.clip_set.notes)
+        self.clip_set = self._crops.clip_set
+        self.notes = list(self.clip_set.notes)
         if any(getattr(step, "convention", None) == "duf" for step in all_steps(self._steps)):
             self.notes += _off_centre_notes(training)
         clips = self._crops.clip_set.held_out or validation.clips(hr)
@@ -512,12 +516,14 @@ def source(
     lr: Store | None,
     priors: Mapping[str, Store],
     cuts: Cuts | None = None,
+    held_frames: int | None = None,
 ) -> Stored | Degraded:
     """Create the source of training clips for a recipe.
 
     A recipe without a `degradation` gets `Stored`, which crops the store `lr` and the `priors`. One
     with a `degradation` gets `Degraded`, or `MetaTasks` if it also has `meta`; `lr` must then be
-    None and `priors` empty. `cuts` are the scene cuts that no crop may span.
+    None and `priors` empty. `cuts` are the scene cuts that no crop may span, and `held_frames` is
+    that of `Stored`.
 
     Raises:
         VSRError: as `Stored` and `Degraded`, or the stores do not fit the recipe.
@@ -534,7 +540,7 @@ def source(
             "there are no LR clips and the recipe has no `degradation`: add one, or train on a "
             "pair."
         )
-    return Stored(training, hr, lr, priors, cuts)
+    return Stored(training, hr, lr, priors, cuts, held_frames)
 
 
 def _with_scale(steps: Recipe, scale: float) -> Recipe:

@@ -6,6 +6,7 @@ network without weights, and tests that the recipe, the corpus and the prior fit
 part has random weights. Three modules then run code that is not ours on random data:
 
 - `trials.py` tries a user's optimiser, schedule, losses, augmentations and discriminator.
+  `alignment.py` tests that priors still fit the augmented frames.
 - `rehearsal.py` takes a foreign network, which is a user's or a library's, through one training
   step, saving, loading and restoring.
 - `independence.py` tests that such a network restores a clip alike, whichever came before it.
@@ -35,6 +36,7 @@ from pipelines.support.console import notes
 from pipelines.support.errors import VSRError
 from pipelines.training.objectives import objective
 from pipelines.training.preflight import frozen_parts, independence, rehearsal, samples, trials
+from pipelines.training.restoration import check_recipe
 from pipelines.training.starts import given_weights
 
 
@@ -61,6 +63,7 @@ def check(loaded: Params, name: str) -> None:
                 samples.check(loaded, corpus, degradation, training)
             _check_mix(loaded, experiment, network)
             frozen_parts.check(loaded, name, network, training)
+            check_recipe(network, training)
             check_discriminator(network, training)
             objective.backbones(training.losses)
             recipes.check(training.degradation or [])

@@ -27,6 +27,7 @@ from pipelines.training.objectives.adversarial import OwnDiscriminatorNetwork
 from pipelines.training.objectives.own_loss import OwnLossFunction
 from pipelines.training.optimisation.optimisers import Group, Optimisation
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
+from pipelines.training.preflight import alignment
 
 _AUGMENTED_SAMPLES = 8
 """The number of trials, enough to see the effect of an augmentation that acts half of the time."""
@@ -90,7 +91,7 @@ def try_on_samples(network: Network, training: Training, device: str = "cpu") ->
         return
     sample = _sample(network, training)
     for entry in training.augment or ():
-        _try_augmentation(OwnAugmentation(entry), sample, bool(network.priors))
+        _try_augmentation(OwnAugmentation(entry), sample, network.priors)
     hr = sample["hr"].to(device)
     if training.mirror:
         hr = torch.cat([hr, hr.flip(0)])
@@ -131,15 +132,19 @@ def _sample(network: Network, training: Training) -> Batch:
     return sample
 
 
-def _try_augmentation(augmentation: OwnAugmentation, sample: Batch, has_priors: bool) -> None:
+def _try_augmentation(
+    augmentation: OwnAugmentation, sample: Batch, priors: tuple[str, ...]
+) -> None:
     """Augment a sample several times, and check that `changes` keeps its parts aligned."""
     entry = augmentation.entry
     if entry.when == "before":
         augmentation.transform(sample["hr"], [0])
     else:
         augmentation.apply(sample, [0])
+    if priors:
+        alignment.check(augmentation, sample, priors)
     frames = sample["hr"][:1]
-    unchanged = {"lr", "hr", *(["priors"] if has_priors else [])} - entry.parts
+    unchanged = {"lr", "hr", *(["priors"] if priors else [])} - entry.parts
     for seed in range(1, _AUGMENTED_SAMPLES):
         if entry.takes_pair:
             augmentation.apply(sample, [seed])
@@ -150,10 +155,10 @@ def _try_augmentation(augmentation: OwnAugmentation, sample: Batch, has_priors: 
         moved = augmentation.transform(warping.coordinates(len(frames), *frames.shape[-2:]), [seed])
         covered = moved[:, 2:] > 0.999
         only_moves = _distance(warping.move(frames, moved), result, covered) < _SAME
-        if has_priors and "priors" in entry.parts and not only_moves:
+        if priors and "priors" in entry.parts and not only_moves:
             raise OwnCodeError(
                 f"{augmentation.piece} does more than move pixels, which priors cannot follow: "
-                "remove `priors` from `changes`, or divide it into two augmentations."
+                "remove `priors` from `changes` if it moves none, or else divide it in two."
             )
         if unchanged and only_moves and _distance(frames, result, covered) > _DIFFERENT:
             raise OwnCodeError(

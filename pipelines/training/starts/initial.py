@@ -21,6 +21,7 @@ from models import Network
 from models.common import foreign
 from models.common.blocks import LEAK
 from models.common.near_base import OwnInitialisation
+from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.support.errors import VSRError
 
@@ -37,6 +38,17 @@ _DIFFERENCE = 8.0
 """Weight of two frames' difference, relative to their sum, in a flow network's first layer."""
 
 
+def output_layer(network: Network) -> Layer | None:
+    """Return the layer that `near_base` sets to zero: the network's `last`, if it has one.
+
+    In a foreign network, `last` may also be an `nn.Sequential`, whose last layer then counts.
+    """
+    last = network.last_layer
+    if isinstance(last, nn.Sequential) and is_foreign(network):
+        last = next((part for part in reversed(last) if list(part.parameters())), None)
+    return last if isinstance(last, Layer) else None
+
+
 @torch.no_grad()
 def initialise_near_base(network: Network) -> None:
     """Initialise a restoration network so that its first output is its base, the upsampled input.
@@ -51,8 +63,8 @@ def initialise_near_base(network: Network) -> None:
     Raises:
         VSRError: the network has no layer `last`.
     """
-    last = network.last_layer
-    if not isinstance(last, Layer):
+    last = output_layer(network)
+    if last is None:
         raise VSRError(
             f"`initial: near_base` needs the last convolution or linear layer of {network.name} as "
             "its attribute `last`: add that to its class, or set `initial` to default."
@@ -122,13 +134,16 @@ def initialise_unset(
         The names of the layers that kept their weights, where `near_base` would have changed them.
     """
     with torch.random.fork_rng(devices=[]):
-        redrawn = networks.create(network.name, **network.options).state_dict()
-    blocks = [block for block in network.modules() if foreign.is_ours(type(block))]
+        again = networks.create(network.name, **network.options)
+    # An adapter is ours, but the layers inside it are not, and a recipe names them without it.
+    module = network.get_submodule("network") if network.wraps_foreign else network
+    redrawn = (again.get_submodule("network") if network.wraps_foreign else again).state_dict()
+    blocks = [block for block in module.modules() if foreign.is_ours(type(block))]
     ours: set[nn.Module] = set()
     for block in blocks:
         ours.update(block.modules())
     deliberate: dict[str, list[tuple[Tensor, Tensor]]] = {}
-    for name, layer in network.named_modules():
+    for name, layer in module.named_modules():
         if not isinstance(layer, Layer):
             continue
         key = f"{name}.weight"

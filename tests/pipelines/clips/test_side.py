@@ -209,8 +209,8 @@ def test_a_degradation_that_drops_frames_takes_the_depth_of_those_it_keeps(root)
     [
         (["001", "002", "003", "004"], ""),
         (["d1", "d2", "d3", "d4"], ""),
-        ([8, 9, 10, 11], "paired in order"),
-        ([0, 1, 2, 3], "paired in order"),
+        ([8, 9, 10, 11], "numbered unlike the frames of the clip a, from 8 to 11 against 1 to 4"),
+        ([0, 1, 2, 3], "give each file of depth the name or the number of its frame"),
         ([1, 2, 4], "matches 3 files for the 4 frames of the clip a, with none for 3.png"),
         ([1, 2, 3], "with none for 4.png"),
         ([0, 1, 2, 3, 4], "with no frame for 0"),
@@ -218,12 +218,11 @@ def test_a_degradation_that_drops_frames_takes_the_depth_of_those_it_keeps(root)
         ([], "has no depth/a/{frame}.png for the clip a"),
     ],
 )
-def test_files_are_paired_with_frames_or_the_fault_is_named(root, names, outcome, caplog):
+def test_files_are_paired_with_frames_or_the_fault_is_named(root, names, outcome):
     for value, name in enumerate(names):
         save(root / f"source/depth/a/{name}.png", np.full((8, 12), value, np.uint8))
-    if outcome in ("", "paired in order"):
+    if not outcome:
         assert planes(root, DEPTH, "depth")[:, 0, 0, 0].tolist() == [0, 1, 2, 3]
-        assert ("paired in order" in caplog.text) == bool(outcome)
     else:
         with pytest.raises(VSRError) as error:
             readers.list_clips(corpus_of(DEPTH), root)

@@ -139,7 +139,10 @@ def test_the_repeated_steps_are_in_the_profiles_fingerprint() -> None:
         ({"clip_length": 2}, "needs at least 3 frames: raise `clip_length` from 2"),
         ({"clip_length": 4, "meta": META}, "raise `clip_length` from 4 to 5"),
         ({"crop": 10, "meta": META}, "set `crop` to a multiple of the scale"),
-        ({"validate_on": {"frames": 2, "crop": 8}}, "needs at least 3 frames: raise `frames`"),
+        (
+            {"validate_on": {"frames": 2, "crop": 8}, "losses": LOSSES[1:]},
+            "needs at least 3 frames: raise `frames`",
+        ),
     ],
 )
 def test_a_recipe_that_does_not_fit(

@@ -403,7 +403,7 @@ def test_recipes_that_do_not_fit_the_window(hr: Store, lr: Store) -> None:
     )
 
 
-def test_a_clip_too_short_to_validate(hr: Store, lr: Store, tmp_path: Path) -> None:
+def test_a_clip_shorter_than_the_window_is_validated(hr: Store, lr: Store, tmp_path: Path) -> None:
     def cut(name: str, of: Store) -> Store:
         return store(
             tmp_path / name,
@@ -416,10 +416,13 @@ def test_a_clip_too_short_to_validate(hr: Store, lr: Store, tmp_path: Path) -> N
             },
         )
 
-    with pytest.raises(VSRError, match="clip 'v' has 2 frames, and the network needs at least 3"):
-        restoration_task(
-            "edvr_m", TINY["edvr_m"], training(groups=[]), cut("hr", hr).path, cut("lr", lr).path
-        )
+    task = restoration_task(
+        "edvr_m", TINY["edvr_m"], training(groups=[]), cut("hr", hr).path, cut("lr", lr).path
+    )
+    clip = task.source.middle(task.views[0], torch.device("cpu"))["lr"]
+    windows = clip[torch.tensor([[1, 0, 1], [0, 1, 1]])]  # of the clip 0 1 1
+    with torch.no_grad():
+        torch.testing.assert_close(task.restored(task.network, clip, {}), task.network(windows))
 
 
 # ---------------------------------------------------------------- recomputed activations

@@ -8,7 +8,7 @@
 # make chaos     a small run repeated under random kills, damaged files and S3 responses, and faults after a training
 # make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables
-# make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
+# make setup TORCH=cpu   installs PyTorch without CUDA; the default build needs NVIDIA's driver 580 or newer for a GPU
 # make ui        the comparison in MLflow, in a browser
 # make clean     deletes the outputs of all stages; DVC's cache and the checkpoints stay
 .PHONY: setup benchmark demo test lint types tests test-slow test-cluster test-papers test-long chaos docs bench ui clean

@@ -67,7 +67,7 @@ spec:
                 volumeClaimTemplate:
                   spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 500Gi}}}
             - name: shm
-              emptyDir: {medium: Memory, sizeLimit: 8Gi}
+              emptyDir: {medium: Memory, sizeLimit: 10Gi} # for Ray's object store, which wants 30 % of the pod's memory
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -17,6 +17,7 @@ import jsonschema
 import pytest
 import ray.autoscaler
 import yaml
+from ray._private.ray_constants import DEFAULT_OBJECT_STORE_MEMORY_PROPORTION
 
 from pipelines.params import ROOT
 from pipelines.runtime.submission import FORWARDED
@@ -190,6 +191,16 @@ def test_kuberay_accepts_the_cluster() -> None:
         for volume in group["template"]["spec"]["volumes"]
     ]
     assert not [volume for volume in workers if "persistentVolumeClaim" in volume]
+
+
+def test_the_object_store_of_a_worker_fits_into_shared_memory() -> None:
+    """Otherwise Ray would keep it on the disk."""
+    for group in documents("cluster.yaml")["RayCluster"]["spec"]["workerGroupSpecs"]:
+        pod = group["template"]["spec"]
+        memory = pod["containers"][0]["resources"]["limits"]["memory"]
+        (shared,) = (each["emptyDir"] for each in pod["volumes"] if each["name"] == "shm")
+        wanted = int(memory.removesuffix("Gi")) * DEFAULT_OBJECT_STORE_MEMORY_PROPORTION
+        assert wanted < 0.95 * int(shared["sizeLimit"].removesuffix("Gi"))
 
 
 def test_the_kubernetes_cluster_is_not_exposed() -> None:

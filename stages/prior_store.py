@@ -18,6 +18,9 @@ from pipelines.runtime.tracking.priors import tracked
 from pipelines.runtime.workers import Worker
 from stages.common import Job
 
+_LIGHT_PIXELS = 960 * 540
+"""In larger frames, SAM's masks and RAFT's correlations take several GB."""
+
 
 class Computed(NamedTuple):
     """A finished prior: the `frames` that it belongs to, its `store`, and its open MLflow `run`."""
@@ -62,7 +65,15 @@ def computing(
         out=job.output,
         seconds_per_pixel=None if runs_network else placement.PIXEL * enlargement,
         runs_network=runs_network,
+        is_light=_is_light(model, frames),
         folder=job.kind.name,
     )
     with tracked(stage, kind, entry, weights.provenance(model), loaded.corpora) as run:
         yield Computed(frames, run_stage.make_store(stage, clips, **options), run)
+
+
+def _is_light(model: params.Prior, frames: Store) -> bool:
+    """Whether a prior's network leaves room on a GPU. The memory of a user's own is unknown."""
+    sizes = (clip.attributes.height * clip.attributes.width for clip in frames.clips.values())
+    pixels = max(sizes, default=0) * getattr(model, "enlarge", 1) ** 2
+    return isinstance(model, params.Sam | params.Raft) and pixels <= _LIGHT_PIXELS

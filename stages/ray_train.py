@@ -64,7 +64,8 @@ def train(
     """
     earlier = find_training(stage)
     # Errors in the recipe surface here, before the training waits for its GPUs.
-    task_notes, long, split, is_extensible = placement.on_worker(partial(_inspect, build, schedule))
+    inspected = placement.on_worker(partial(_inspect, build, schedule))
+    task_notes, long, split, is_extensible, parameters = inspected
     show(task_notes)
     tracking.preflight()
     # `validate_every` is usually no part of the run key, and must then not change the record.
@@ -145,7 +146,12 @@ def train(
                 resumption = Resumption(stage, schedule.iterations, is_extensible)
                 resumption.take_over(run, split)
                 file = trainer.run(
-                    build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run
+                    build,
+                    schedule,
+                    name=stage.run_key,
+                    storage=stage.work.parent,
+                    parameters=parameters,
+                    tracker=run,
                 )
                 record["device"] = devices_used.of(stage.work)
             verify(stage)
@@ -182,17 +188,20 @@ def train(
 
 def _inspect(
     build: Callable[[], Task], schedule: Schedule
-) -> tuple[list[Note], long_clip.LongClip | None, str, bool]:
+) -> tuple[list[Note], long_clip.LongClip | None, str, bool, int]:
     """Build a task once, to find errors early and to read what the stage needs from it.
 
     Returns:
         The task's notes, such as the clips that it leaves out; the excerpt with which the trained
         network is tested on a long clip, or None if it is not recurrent; the name of the split that
-        it is validated on, see `split_of`; and whether a longer training would take the same steps.
+        it is validated on, see `split_of`; whether a longer training would take the same steps; and
+        the number of parameters of its networks, frozen ones included.
     """
     task = build()
     is_extensible = not schedules.has_cosine_over_all_steps(schedule)
     for learning in schedules.learnings_of(schedule):
         is_extensible &= not own_schedule.depends_on_length(learning, schedule.iterations)
     notes = getattr(task, "notes", [])
-    return notes, long_clip.LongClip.of(task), split_of(task.views, schedule), is_extensible
+    parameters = sum(each.numel() for one in task.learners for each in one.network.parameters())
+    split = split_of(task.views, schedule)
+    return notes, long_clip.LongClip.of(task), split, is_extensible, parameters

@@ -52,11 +52,14 @@ def in_workspace() -> None:
         from pipelines.support.console import logs
 
         logs.configure()
+        is_shadowed = any(map(_shadows, sys.path))  # a fork keeps that folder, and `vsr` drops it
+        if words[2:] == ["repro"] and Path.cwd() == root and not is_shadowed:
+            _run_in_parallel_on_gpu()
         _read_params_once()
         hook.prepare(root, words)
         hook.guard_results(root, words)
         hook.guard_transfers(root, words)
-        if "repro" in words and not any(map(_shadows, sys.path)):  # a fork would keep that folder
+        if "repro" in words and not is_shadowed:
             _fork_stages()
     except KeyboardInterrupt:  # Python would call it a fatal error of its start
         os._exit(130)
@@ -64,6 +67,24 @@ def in_workspace() -> None:
         from pipelines.runtime.sweeps import dvc_experiments
 
         dvc_experiments.install()
+
+
+def _run_in_parallel_on_gpu() -> None:
+    """On a machine with a GPU, turn this plain `dvc repro` into `vsr repro`.
+
+    That writes the same dvc.lock. One by one, small stages would leave the GPU idle, while each
+    starts Ray and CUDA.
+    """
+    from pipelines.runtime import shortcuts
+    from pipelines.support import settings
+    from pipelines.support.errors import VSRError
+    from pipelines.support.machine import cuda
+
+    with suppress(VSRError):  # the stages report a wrong setting
+        is_local = settings.GPUS.get() != 0 and not os.environ.get("RAY_ADDRESS")
+        if is_local and cuda.shareable_memory() and shortcuts.enabled("dvc"):
+            print("This machine has a GPU, so `vsr repro` runs the stages.", flush=True)
+            os.execv(sys.executable, [sys.executable, "-P", "-m", "vsr", "repro"])
 
 
 def _read_params_once() -> None:

@@ -1,7 +1,7 @@
 """Decides whether a stage works on Ray, or in its own process if that beats Ray's startup time.
 
-Trainings, SAM, RAFT and all work on a GPU or a cluster use Ray. Other work does so unless it is
-estimated below `VSR_SMALL_SECONDS` on one core. Both ways give the same bytes.
+Trainings, SAM, RAFT and all work on a cluster use Ray. Other work does so unless it is estimated
+below `VSR_SMALL_SECONDS` on one core. Both ways give the same bytes.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ PIXEL = 3e-7
 """Seconds per pixel to degrade, compress, compute classical flow or masks, or score one metric."""
 PARAMETER = 5e-11
 """Seconds per network parameter and LR pixel to run a network."""
+_LIGHT_SECONDS = 60
+"""Work that takes one core no longer needs so little of a GPU's memory that it can share it."""
 
 
 @dataclass(frozen=True)
@@ -47,18 +49,20 @@ class Place:
 
 @contextmanager
 def choose_placement(
-    seconds: float | None, work: Path | None = None, network: bool = False
+    seconds: float | None, work: Path | None = None, network: bool = False, light: bool = False
 ) -> Iterator[Place]:
     """Choose where a stage's workers run, and stay connected to Ray in the block if they use it.
 
-    However small the work is, it goes to Ray if the user has set a cluster or it can use a GPU.
-    With `VSR_IN_PROCESS`, no work does.
+    However small the work is, it goes to Ray if the user has set a cluster, or if Ray has to divide
+    the GPUs among parallel stages. With `VSR_IN_PROCESS`, no work does.
 
     Args:
         seconds: the estimated time on one core; None if unknown.
         work: the run's work folder, in which the device is recorded; see `devices_used`.
         network: whether the workers run a neural network. Other workers never reserve a GPU, which
             would limit them to one per GPU.
+        light: whether a worker needs so little memory that parallel stages may share its GPU, see
+            `ray/sharing.py`. Short work counts as light anyway.
 
     Raises:
         VSRError: an environment variable is invalid, or see `cluster.connect` and
@@ -75,10 +79,16 @@ def choose_placement(
     if small and _is_local() and not (network and may_use_gpu()):
         yield _note_device(Place("cpu", 0.0, here=True), work)
         return
-    from pipelines.runtime.ray import cluster  # Ray takes a second to import
+    if small and not os.environ.get("RAY_ADDRESS"):
+        numerics.configure_inference()
+        yield _note_device(Place(resources.device_here(), 0.0, here=True), work)
+        return
+    from pipelines.runtime.ray import cluster, sharing  # Ray takes a second to import
 
     with cluster.connect():
         share = cluster.gpu_share() if network else 0.0
+        if share and (light or (seconds is not None and seconds < _LIGHT_SECONDS)):
+            share = min(share, sharing.fraction())
         yield _note_device(Place("cuda" if share else "cpu", share, here=False), work)
 
 

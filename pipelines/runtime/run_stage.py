@@ -34,6 +34,7 @@ class ClipWork[Job]:
         seconds_per_pixel: the rough time on one core for a pixel of `source`, which decides whether
             Ray is worth starting. None if it is unknown, as for a user's code.
         runs_network: whether the workers run a neural network, and so may use a GPU.
+        is_light: whether parallel stages may share that GPU, however long the work takes.
         folder: the name of the folder in which the finished clips are collected.
     """
 
@@ -44,6 +45,7 @@ class ClipWork[Job]:
     out: Path
     seconds_per_pixel: float | None
     runs_network: bool = False
+    is_light: bool = False
     folder: str
 
 
@@ -77,7 +79,8 @@ def make_store(
     seconds = None if new else 0.0
     if clips.seconds_per_pixel is not None:
         seconds = clips.seconds_per_pixel * placement.pixels(clips.source, new)
-    with placement.choose_placement(seconds, work if new else None, clips.runs_network) as place:
+    noted_in = work if new else None
+    with placement.choose_placement(seconds, noted_in, clips.runs_network, clips.is_light) as place:
         options.setdefault("lengths", clips.source.lengths())
         store_builder.build(
             clips.jobs,

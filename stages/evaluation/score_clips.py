@@ -172,7 +172,8 @@ def _score_clips(
     network = runs_network(metric_names)
     seconds = _estimate_seconds(plan, list(jobs), metric_names)
     lengths = plan.restored.lengths()
-    with placement.choose_placement(seconds, stage.work, network) as place:
+    is_light = seconds is not None  # the metrics whose time is known have small networks
+    with placement.choose_placement(seconds, stage.work, network, is_light) as place:
         factory = partial(plan.worker_factory(metric_names), place.device)
         try:
             if place.here:

@@ -29,7 +29,7 @@ from ray.exceptions import RayError
 from pipelines.own_code.file_names import OUR_PACKAGES
 from pipelines.runtime import shortcuts
 from pipelines.runtime.processes import descendants
-from pipelines.runtime.ray import gpus, tokens
+from pipelines.runtime.ray import gpus, sharing, tokens
 from pipelines.runtime.resources import cores
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
@@ -67,7 +67,7 @@ def connect() -> Iterator[None]:
             "address": "local",
             "num_cpus": cores(),
             "include_dashboard": False,
-            "labels": {gpus.LOCAL: "1"},
+            "labels": {gpus.LOCAL: "1", sharing.LABEL: str(sharing.count_places(cores()))},
         }
     workers_have_code = bool(local) or (FORK_SERVER in os.environ and not settings.SEND_CODE.get())
     code = {} if workers_have_code else {"runtime_env": _code()}

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 import ray
 
 from pipelines.params import Schedule
-from pipelines.runtime.ray import gpus
+from pipelines.runtime.ray import gpus, sharing
 from pipelines.runtime.ray.priority import count_fitting, nodes_without_trainings
 from pipelines.runtime.resources import parallel_stages
 from pipelines.support import settings
@@ -27,6 +27,9 @@ The shipped recipes for CPUs have at most about 10^7, those of papers at least 8
 _MOST_STAGES = 16
 """The most stages that run at a time unasked. Each has a process on the driver's node."""
 
+_CORES_WHEN_SHARING = 2
+"""The cores of a training that shares its GPU: one launches kernels, and one prepares samples."""
+
 
 @dataclass(frozen=True)
 class Workers:
@@ -37,12 +40,24 @@ class Workers:
         cpus: the cores of each.
         gpu: whether each has a GPU.
         sharded: whether the optimiser state is sharded across them.
+        share: the fraction of its GPU that the only worker reserves; see `sharing.py`.
     """
 
     count: int
     cpus: int
     gpu: bool
     sharded: bool = False
+    share: float = 1.0
+
+    @property
+    def resources(self) -> dict[str, float]:
+        """What each worker reserves in Ray.
+
+        One that shares its GPU reserves no core, so that it never waits for the other stages.
+        """
+        if self.share < 1:
+            return {"CPU": 0.0, "GPU": self.share}
+        return {"CPU": float(self.cpus)} | ({"GPU": 1.0} if self.gpu else {})
 
     @staticmethod
     def from_environment(batch: int) -> Workers:
@@ -129,8 +144,11 @@ def _useful_workers(batch: int, most: int) -> int:
     return math.ceil(batch / math.ceil(batch / max(1, most)))
 
 
-def workers_for(schedule: Schedule) -> Workers:
+def workers_for(schedule: Schedule, parameters: int | None = None) -> Workers:
     """Call `Workers.from_environment`, but refuse a long CPU training unless `VSR_GPUS` is 0.
+
+    A small training among parallel stages gets one worker that shares its GPU. For that, pass the
+    number of `parameters` of all its networks.
 
     Raises:
         VSRError: see `Workers.from_environment`, or the training is too long for a CPU.
@@ -143,16 +161,22 @@ def workers_for(schedule: Schedule) -> Workers:
             "meant for GPUs, and the cluster has none: set VSR_GPUS to the number to wait for, "
             "choose a smaller profile, or set VSR_GPUS=0 to train on the CPU anyway."
         )
+    is_small = sharing.is_small(schedule) and (parameters or math.inf) <= sharing.SMALL_PARAMETERS
+    may_share = workers.gpu and is_small and (settings.TRAIN_WORKERS.get() or 1) == 1
+    if may_share and (share := sharing.fraction()) < 1:
+        return Workers(1, settings.TRAIN_CPUS.get() or _CORES_WHEN_SHARING, True, share=share)
     return workers
 
 
-def stages_that_fit(batches: Iterable[int]) -> int:
+def stages_that_fit(schedules: Collection[Schedule]) -> int:
     """How many stages can run at a time on the cluster's GPUs; 1 without GPUs.
 
-    `batches` are the batch sizes of the trainings to run, from which their numbers of GPUs follow.
-    The training with the fewest GPUs decides, since Ray makes a larger one wait for its GPUs.
+    `schedules` are those of the trainings to run. If all are small, stages share GPUs. Otherwise
+    the training with the fewest GPUs decides, since Ray makes a larger one wait for its GPUs.
     """
-    each = min(map(_count, batches), default=1)
+    if (places := sharing.places()) > 1 and all(map(sharing.is_small, schedules)):
+        return max(1, min(gpu_count() * places, _MOST_STAGES))
+    each = min((_count(schedule.batch) for schedule in schedules), default=1)
     return max(1, min(gpu_count() // each, _MOST_STAGES))
 
 
@@ -183,6 +207,8 @@ def pool_size(jobs: int, gpu_share: float) -> int:
         size = min(jobs, int(count / gpu_share))
     elif gpu_share:
         size = min(size, int(resources.get("GPU", 0) / gpu_share))
+    if parallel_stages() > 1 and 0 < gpu_share == sharing.fraction() < 1:
+        size = min(size, gpus.present())  # the other fractions are for the parallel stages
     if size < 1:
         raise VSRError(
             f"the Ray cluster has no room for a worker with 1 CPU and {gpu_share:g} GPU: add a node, or "

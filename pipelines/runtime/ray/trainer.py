@@ -117,6 +117,7 @@ def run(
     name: str,
     storage: Path,
     workers: Workers | None = None,
+    parameters: int | None = None,
     tracker: Tracker | None = None,
     say: Callable[[str], None] = print,
     copies: bool = True,
@@ -129,7 +130,8 @@ def run(
         build: creates the task in each worker; must be picklable.
         name: identity of the run, a hash of everything that its result depends on.
         storage: folder for the runs; only the driver's node has to see it.
-        workers: by default `Workers.from_environment(schedule.batch)`.
+        workers: by default those of `sizing.workers_for`.
+        parameters: how many the task's networks have; if known, small ones may share a GPU.
         tracker: receives metrics and images; if it does not answer, they stay in the folder
             `UNSENT` of the run.
         say: receives the progress lines, in this process.
@@ -153,7 +155,7 @@ def run(
     if here := settings.IN_PROCESS.get():
         workers = Workers(1, settings.TRAIN_CPUS.get() or cores(), may_use_gpu())
     else:
-        workers = workers or workers_for(schedule)
+        workers = workers or workers_for(schedule, parameters)
         _prepare_cluster(workers)
     devices_used.note(folder, "cuda" if workers.gpu else "cpu")
     config: _Config = {
@@ -187,7 +189,7 @@ def _is_damaged(path: Path) -> bool:
 
 
 def _prepare_cluster(workers: Workers) -> None:
-    if workers.gpu:
+    if workers.gpu and workers.share == 1:  # only this machine's GPUs are shared, if they work
         _check_gpu()
     preload(TRAINING_MODULES)  # once for all workers and attempts
     # Each timeout is reported, and followed by an attempt with the nodes that are then alive.
@@ -262,13 +264,14 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
     Raises:
         VSRError: raised by a worker.
     """
-    resources = {"CPU": float(workers.cpus)} | ({"GPU": 1.0} if workers.gpu else {})
     try:
         _fit(
             train_loop_config=config,
             torch_config=LoopbackConfig(),
             scaling_config=ScalingConfig(
-                num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources
+                num_workers=workers.count,
+                use_gpu=workers.gpu,
+                resources_per_worker=workers.resources,
             ),
             # Retried by `run` and not by Ray, which would also retry errors that only the user can
             # fix, and would wait for as many workers as before a node was drained.

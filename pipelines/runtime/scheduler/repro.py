@@ -288,9 +288,7 @@ def _room(loaded: params.Params | None, todo: Collection[str]) -> int:
 
     schedules = registry.schedules(loaded) if loaded else {}
     with cluster.ensure_connection():
-        jobs = sizing.stages_that_fit(
-            each.batch for name, each in schedules.items() if name in todo
-        )
+        jobs = sizing.stages_that_fit([each for name, each in schedules.items() if name in todo])
     if jobs > 1:
         print(f"The GPUs have room for {jobs} stages at a time; --jobs sets another number.")
     return jobs

@@ -215,7 +215,7 @@ def _cluster(jobs: int | None, schedules: Sequence[Schedule]) -> Cluster:
         return Cluster(
             max(1, int(ray.cluster_resources().get("CPU", 0))),
             sizing.gpu_count(),
-            jobs or sizing.stages_that_fit(each.batch for each in schedules),
+            jobs or sizing.stages_that_fit(schedules),
             dict(sorted(ray.get(caches))),
         )
 

@@ -17,7 +17,6 @@ log = logging.getLogger(__name__)
 
 _OLDEST_DRIVER = {"12": 525, "13": 580}
 """The oldest NVIDIA driver that supports each major version of CUDA."""
-_OTHER_TORCH = "install a build of torch that fits, as in `make setup TORCH=cu126`"
 
 
 def usable() -> bool:
@@ -54,7 +53,7 @@ def fault() -> str | None:
                 )
                 return (
                     f"{torch.cuda.get_device_name(index)} has compute capability {actual}, but "
-                    f"this torch needs {required}: {_OTHER_TORCH}"
+                    f"this torch needs {required}: use a newer GPU"
                 )
         return None
     driver = driver_version()
@@ -62,12 +61,11 @@ def fault() -> str | None:
     if driver is None:
         return None
     if cuda is None:
-        return f"this torch is built without CUDA: {_OTHER_TORCH}"
-    if int(driver.partition(".")[0]) < (oldest := _OLDEST_DRIVER.get(cuda.partition(".")[0], 0)):
         return (
-            f"the driver is {driver}, but CUDA {cuda} needs {oldest} or newer: update it, or "
-            f"{_OTHER_TORCH}"
+            "this torch is built without CUDA: install one with it, as by `make setup TORCH=auto`"
         )
+    if int(driver.partition(".")[0]) < (oldest := _OLDEST_DRIVER.get(cuda.partition(".")[0], 0)):
+        return f"the driver is {driver}, but CUDA {cuda} needs {oldest} or newer: update it"
     return None
 
 
@@ -97,15 +95,28 @@ def without_tf32() -> Iterator[None]:
 
 def driver_version() -> str | None:
     """The version of NVIDIA's driver, e.g. `580.65.06`; None if there is no driver with a GPU."""
-    try:
-        command = ["nvidia-smi", "--query-gpu=driver_version", "--format=csv,noheader"]
-        output = subprocess.run(
-            command, capture_output=True, text=True, timeout=60, check=True
-        ).stdout
-    except OSError, subprocess.SubprocessError:
-        return None
-    version = re.match(r"\d+\.[\d.]+", output)
+    version = re.match(r"\d+\.[\d.]+", _query("driver_version"))
     return version[0] if version else None
+
+
+def shareable_memory() -> list[int]:
+    """The free bytes of each NVIDIA GPU of this machine, without importing torch.
+
+    Empty if there is no GPU, or one of them admits only one process or does not tell its memory.
+    """
+    lines = _query("memory.free,compute_mode").splitlines()
+    found = [re.fullmatch(r"(\d+) MiB, Default", line.strip()) for line in lines]
+    return [int(each[1]) * 2**20 for each in found if each] if all(found) else []
+
+
+def _query(fields: str) -> str:
+    """Ask NVIDIA's driver for these fields, one line for each GPU; empty if it does not answer."""
+    command = ["nvidia-smi", f"--query-gpu={fields}", "--format=csv,noheader"]
+    try:
+        answer = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
+    except OSError, subprocess.SubprocessError:
+        return ""
+    return answer.stdout
 
 
 @cache

@@ -14,9 +14,10 @@ from threadpoolctl import threadpool_info, threadpool_limits
 from models.common.threads import limit_threads
 from models.native import routine
 from pipelines.runtime import placement, resources, workers
-from pipelines.runtime.ray import cluster, devices_used
+from pipelines.runtime.ray import cluster, devices_used, sharing
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support.errors import VSRError
+from pipelines.support.machine import numerics
 from tests.support.moving import black_store
 
 OWN = {"RAY_ADDRESS": "127.0.0.1:1", resources.OWN_CLUSTER: "127.0.0.1:1"}
@@ -33,13 +34,15 @@ OWN = {"RAY_ADDRESS": "127.0.0.1:1", resources.OWN_CLUSTER: "127.0.0.1:1"}
         (1, OWN, False, False, True),
         (1, {**OWN, "RAY_ADDRESS": "127.0.0.1:2"}, False, False, False),
         (1, {}, True, False, True),
-        (1, {}, True, True, False),
+        (1, {}, True, True, True),
+        (11, {}, True, True, False),
+        (1, OWN, True, True, False),
         (1, {}, False, True, True),
         (1, {"VSR_GPUS": "0"}, True, True, True),
-        (1, {"VSR_GPUS": "1"}, True, False, False),
+        (1, {**OWN, "VSR_GPUS": "1"}, True, False, False),
     ],
 )
-def test_only_small_work_for_the_cpu_of_this_machine_stays_here(
+def test_only_small_work_that_shares_no_gpu_stays_here(
     tmp_path, monkeypatch, seconds, variables, network, gpu, here
 ):
     for name in ("RAY_ADDRESS", "VSR_GPUS", placement.SMALL, resources.OWN_CLUSTER):
@@ -48,12 +51,14 @@ def test_only_small_work_for_the_cpu_of_this_machine_stays_here(
     monkeypatch.setattr(torch.cuda, "is_available", lambda: gpu)
     monkeypatch.setattr(cluster, "connect", lambda: nullcontext(connections.append(1)))
     monkeypatch.setattr(cluster, "gpu_share", lambda: float(gpu))
+    monkeypatch.setattr(sharing, "places", lambda: 1)
+    monkeypatch.setattr(numerics, "configure_inference", lambda: None)
     with placement.choose_placement(seconds, tmp_path, network) as place:
         assert place.here == here == (not connections)
         assert (
             place.device
             == devices_used.of(tmp_path)
-            == ("cuda" if network and gpu and not here else "cpu")
+            == ("cuda" if network and gpu and variables.get("VSR_GPUS") != "0" else "cpu")
         )
 
 

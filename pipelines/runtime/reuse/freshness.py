@@ -12,6 +12,7 @@ from pathlib import Path
 from pipelines import params
 from pipelines.evaluation import leaks, results
 from pipelines.evaluation.results import Cell
+from pipelines.runtime import failed_seeds
 from pipelines.runtime.dvc import cells_file, releases
 from pipelines.runtime.reuse import workspace
 from pipelines.runtime.reuse.today import Today
@@ -24,8 +25,9 @@ def load_results(root: Path) -> list[Cell]:
     """Load all results of a workspace. An outdated one has the reason in its field `outdated`.
 
     All code that shows or uses results loads them here. If only a result's measured cost and timing
-    are outdated, these are removed, and a note says why. `leaks.marked` is applied too. If `root` is not a workspace, there are no
-    settings to compare with, so nothing is marked.
+    are outdated, these are removed, and a note says why. `leaks.marked` and `failed_seeds.marked`
+    are applied too. If `root` is not a workspace, there are no settings to compare with, so nothing
+    is marked.
 
     Raises:
         VSRError: a result, params.yaml or dvc.lock is damaged.
@@ -37,7 +39,8 @@ def load_results(root: Path) -> list[Cell]:
         reason = "an earlier release made it, and `vsr migrate` has not run"
         return [cell.model_copy(update={"outdated": reason}) for cell in cells]
     root = root.resolve()
-    cells = leaks.marked(cells, params.load(root / "params.yaml"), root)
+    loaded = params.load(root / "params.yaml")
+    cells = leaks.marked(cells, loaded, root)
     today = workspace.today(root, workspace.FinishedWork(root))
     writers: dict[str, list[str]] = {}
     for stage, run in today.files.locked.items():
@@ -57,7 +60,7 @@ def load_results(root: Path) -> list[Cell]:
             notes = (*cell.notes, note)
             cell = cell.model_copy(update={"cost": None, "timing": None, "notes": notes})
         marked.append(cell)
-    return marked
+    return failed_seeds.marked(marked, loaded, root)
 
 
 def current_results(root: Path, loaded: params.Params) -> list[Cell]:

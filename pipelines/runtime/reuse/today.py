@@ -226,6 +226,9 @@ class Today:
 
     def _first_changed_input(self, stage: str, old: Key) -> str:
         """Say why an input of a stage differs from that of its last run, whose key is `old`."""
+        were, are = _degradations(self.files.locked[stage]), _degradations(self._defined(stage))
+        if were and are and were != are:
+            return f"its degradations were {briefly(were)} and now are {briefly(are)}"
         for path, role in self._input_roles(stage):
             before, now = old.inputs.get(role, ""), self.key(stage).inputs[role]
             if before == now:
@@ -303,6 +306,11 @@ class Today:
             if any(clip.digest == clip_sources.UNKNOWN for clip in clips.values()):
                 return False
         return True
+
+
+def _degradations(run: Run) -> list[str]:
+    """The sorted names of the degradations whose stored LR clips a run reads."""
+    return sorted({path.rpartition("/")[2] for path in run.inputs if folder_of(path) == layout.LR})
 
 
 def agree_except_in(roles: set[str], old: Key, new: Key) -> bool:

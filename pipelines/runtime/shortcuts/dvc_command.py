@@ -20,6 +20,7 @@ if __name__ == "__main__":
     set_hooks()  # before the next imports, which take long enough to be interrupted
 
 from dvc import cli
+from dvc import lock as repository_lock
 from dvc.dvcfile import Lockfile
 from dvc.stage.serialize import to_lockfile
 from dvc.utils.serialize import dumps_yaml, parse_yaml
@@ -28,6 +29,8 @@ from pipelines.runtime.shortcuts import dvc_params, dvc_record
 from pipelines.support.disk.atomic import write
 
 HEADER = "schema: '2.0'\nstages:\n"
+
+_LOCK_SECONDS = 0.2
 
 
 def with_entries(text: str, entries: Mapping[str, object]) -> str | None:
@@ -119,6 +122,9 @@ if __name__ == "__main__":
     write_atomically()
     dvc_params.install()
     dvc_record.install()
+    if "--wait-for-lock" in sys.argv:
+        # A stage takes the lock a dozen times, and DVC sleeps for a sixth of this between attempts.
+        repository_lock.DEFAULT_TIMEOUT = _LOCK_SECONDS
     # In all other cases, DVC looks up other stages too.
     if "--single-item" in sys.argv and "--pull" not in sys.argv:
         Lockfile.load = partialmethod(_load_entry, sys.argv[-1])

@@ -55,8 +55,8 @@ def _join_on_own_gpu(backend: str, world_size: int, **options: Any) -> None:
     NCCL would take the GPU whose index is `LOCAL_RANK`, which may be another worker's. A single
     worker sees only its own GPU, and saves the seconds that binding takes.
     """
-    bound = {"device_id": get_device()} if backend == "nccl" and world_size > 1 else {}
-    initialise = partial(distributed.init_process_group, **bound)
+    device = get_device() if backend == "nccl" and world_size > 1 else None
+    initialise = partial(distributed.init_process_group, device_id=device)
     with replaced(distributed, "init_process_group", initialise):
         _join(backend=backend, world_size=world_size, **options)
 

@@ -100,13 +100,14 @@ class KnownScores:
     def _is_reusable(self, name: str, result: results.Result) -> bool:
         """Whether the clips' scores of the metric `name` can be taken from an earlier result.
 
-        They cannot if the result lacks the metric, if the metric scores the whole test set, or if
-        it left frames out.
+        They cannot if the result lacks the metric, if the metric scores the whole test set, if it
+        left frames out, or if another version of its package computed them.
         """
         is_of_whole_set = self._metrics[name].combine is not None
         # `results.gap_note` begins like this if the metric left frames out.
         has_gaps = any(note.startswith(f"{name} (") for note in result.notes)
-        return name in result.lead.metrics and not is_of_whole_set and not has_gaps
+        is_complete = name in result.lead.metrics and not is_of_whole_set and not has_gaps
+        return is_complete and versions.is_installed(name, result.measured_with)
 
     def add(self, scored: ClipResult, names: Sequence[str]) -> None:
         """Record the scores of the metrics `names` for a newly scored clip, and its sample files.

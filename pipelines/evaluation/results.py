@@ -29,6 +29,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from pydantic import BaseModel, ConfigDict, Field, FiniteFloat, ValidationError, model_validator
 
+from pipelines.evaluation import versions
 from pipelines.support import layout
 from pipelines.support.checkout import CELLS
 from pipelines.support.disk.atomic import atomic_folder, file_name
@@ -483,6 +484,8 @@ def on_same_frames(cells: Sequence[Cell]) -> list[Cell]:
     value of a clip, only if it has a value on every frame on which another method has one.
     Otherwise `skipped` gives the reason. Frames that no method has a value on harm none.
 
+    The same goes for a metric that an older version of its tool has computed than for another method.
+
     Results that are outdated or do not compete are returned as they are.
     """
     indices_by_pair = defaultdict(list)
@@ -496,6 +499,12 @@ def on_same_frames(cells: Sequence[Cell]) -> list[Cell]:
             for protocol in cells[index].protocols:
                 for metric in cells[index].gaps(protocol):
                     comparable[index] = _withheld(comparable[index], rivals, protocol, metric)
+            for metric, reason in versions.behind(cells[index], rivals).items():
+                for protocol, scores in comparable[index].protocols.items():
+                    if metric in scores.metrics:
+                        comparable[index] = _without(
+                            comparable[index], protocol, metric, scores.clips, reason
+                        )
     return comparable
 
 
@@ -520,16 +529,22 @@ def _withheld(cell: Cell, rivals: Sequence[Cell], protocol: str, metric: str) ->
             ahead.append(rival.method)
     if not ahead:
         return cell
+    reason = f"{cell.method} has no value on some frames on which {ahead[0]} has one"
+    return _without(cell, protocol, metric, {clip for clip, _ in lacking}, reason)
+
+
+def _without(cell: Cell, protocol: str, metric: str, names: Iterable[str], reason: str) -> Cell:
+    """Remove a metric's mean under a protocol, and its values of the clips `names`."""
+    scores = cell.protocols[protocol]
 
     def without_metric(values: Mapping[str, float]) -> dict[str, float]:
         return {name: value for name, value in values.items() if name != metric}
 
     clips = dict(scores.clips)
-    for name in {clip for clip, _ in lacking} & clips.keys():
+    for name in clips.keys() & names:
         clips[name] = clips[name].model_copy(
             update={"metrics": without_metric(clips[name].metrics)}
         )
-    reason = f"{cell.method} has no value on some frames on which {ahead[0]} has one"
     scores = scores.model_copy(
         update={
             "metrics": without_metric(scores.metrics),

@@ -24,6 +24,7 @@ from pipelines.evaluation.metrics.framewise import Framewise
 from pipelines.evaluation.protocols import Protocol
 from pipelines.evaluation.results import WHOLE_CLIP, ClipScores, FlatFrames, FrameValue, Scores
 from pipelines.own_code import OwnCodeError
+from pipelines.params.methods import Sparsity
 from pipelines.support.detail import is_flat
 from pipelines.support.errors import VSRError
 
@@ -126,11 +127,10 @@ class Scorer:
                 "use a longer clip."
             )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
-        # The frames that each sparse metric scores: the middle one of every `step` frames.
-        self._sparse = {}
-        for name, sparsity in protocol.sparse:
-            step = len(self._scored) if sparsity == "middle" else sparsity
-            self._sparse[name] = self._scored[min(step, len(self._scored)) // 2 :: step]
+        self._sparse = {
+            name: _sparse_frames(self._scored, sparsity, time_scale)
+            for name, sparsity in protocol.sparse
+        }
         for name in self._sparse.keys() & self._measures.keys():
             if not isinstance(self._measures[name], Framewise):
                 raise VSRError(f"{name} does not score single frames: remove it from `sparse`.")
@@ -353,6 +353,20 @@ class Scorer:
             )
         )
         return value
+
+
+def _sparse_frames(frames: Sequence[int], sparsity: Sparsity, time_scale: int) -> list[int]:
+    """Those of the `frames` that a sparse metric scores: the middle one of every so many.
+
+    Given frames are counted apart from the interpolated ones at each place between them. Otherwise
+    the length of a clip, or an even step, would decide that only one kind is scored.
+    """
+    chosen: list[int] = []
+    for place in range(time_scale):
+        if alike := [frame for frame in frames if frame % time_scale == place]:
+            step = len(alike) if sparsity == "middle" else sparsity
+            chosen += alike[min(step, len(alike)) // 2 :: step]
+    return sorted(chosen)
 
 
 def metrics_by_protocol(

@@ -169,10 +169,12 @@ def _pair_notes(
     lr_clips = [lr.clip(clip) for clip in clips]
     notes = [*misalignment.notes(lr_clips, "LR frames"), *mixed_encoders(lr_clips)]
     sparse = test.sparse or {}
+    drops_frames = any(fit.time_factor(clip) > 1 for clip in lr_clips)
+    kinds = ", among its given and its interpolated frames each" if drops_frames else ""
     for metric, step in sorted(sparse.items()):
         if metric in computed:
             frames = "each clip" if step == "middle" else f"every {step}"
-            notes.append(f"{metric} scores only the middle frame of {frames}")
+            notes.append(f"{metric} scores only the middle frame of {frames}{kinds}")
     return notes
 
 

@@ -1,20 +1,25 @@
 """Finds scores that were computed with different versions of a metric's package.
 
 An upgrade of that package outdates nothing. But clips and methods that are scored afterwards may
-get slightly different values than the reused ones would.
+get slightly different values than the earlier ones, so the two are neither merged nor ranked.
 """
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from importlib import metadata
+from typing import TYPE_CHECKING
 
-from pipelines.evaluation import metrics
-from pipelines.evaluation.results import Result
+if TYPE_CHECKING:
+    from pipelines.evaluation.results import Result
 
 Tools = Mapping[str, Mapping[str, str]]
 """The versions and settings behind each metric, as in `Result.measured_with`."""
+
+OTHER_VERSION = "it comes from"
+"""Begins each reason of `behind`."""
 
 _PACKAGE = "package"
 _VERSIONS = (_PACKAGE, "ffmpeg")
@@ -32,6 +37,8 @@ def of_packages(names: Iterable[str]) -> dict[str, dict[str, str]]:
     An entry looks like `{"lpips": {"package": "torchmetrics 1.4.0"}}`. Metrics that the project or
     the user's own code computes have none.
     """
+    from pipelines.evaluation import metrics  # slow to import, and loading results needs none
+
     tools = {}
     for name in names:
         extra = metrics.get(name).extra
@@ -39,6 +46,36 @@ def of_packages(names: Iterable[str]) -> dict[str, dict[str, str]]:
         if package and name in metrics.METRICS:
             tools[name] = {_PACKAGE: f"{package} {metadata.version(package)}"}
     return tools
+
+
+def is_installed(metric: str, tools: Tools) -> bool:
+    """Whether the package that computed a metric, according to `tools`, has that version here."""
+    recorded = tools.get(metric, {}).get(_PACKAGE)
+    return recorded is None or recorded == of_packages([metric]).get(metric, {}).get(_PACKAGE)
+
+
+def behind(result: Result, rivals: Sequence[Result]) -> dict[str, str]:
+    """The metrics of a result that an older version computed than some values of its `rivals`.
+
+    Each comes with the reason to leave it out. The result is one of the `rivals` itself.
+    """
+    reasons = {}
+    for metric, details in merge(rival.measured_with for rival in rivals).items():
+        for key in _VERSIONS:
+            newest = max(details.get(key, "").split(_AND), key=_numbers)
+            own = result.measured_with.get(metric, {}).get(key, newest)
+            if own != newest:
+                tool = "" if key == _PACKAGE else f"{key} "
+                stage = f"score@{result.method}-{result.corpus}-{result.degradation}"
+                reasons[metric] = (
+                    f"{OTHER_VERSION} {tool}{own}, and other scores from {newest}, so run "
+                    f"`dvc repro --force --single-item {stage}` with that"
+                )
+    return reasons
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", version)]
 
 
 def merge(of_clips: Iterable[Tools]) -> dict[str, dict[str, str]]:

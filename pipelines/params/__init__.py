@@ -328,6 +328,7 @@ def load(path: Path | None = None) -> Params:
     if tree.get("comparisons"):
         tree["tests"] = _with_empty_defaults(tree.get("tests", {}))
     params = _validate(tree, path)
+    _check_integers({key: value for key, value in tree.items() if key not in FILES}, path.name)
     expanded = Expanded(tree)
     if params.comparisons:
         expanded = Expanded.of(tree, expansion.expand(params, path.parent))
@@ -346,6 +347,18 @@ def _validate(tree: dict[str, Any], path: Path) -> Params:
         return Params.model_validate(tree)
     except ValidationError as error:
         raise VSRError(_faults(error, path)) from error
+
+
+def _check_integers(value: object, file: str, keys: tuple[str, ...] = ()) -> None:
+    """Refuse a whole number beyond 64 bits, which libraries would meet only in a stage.
+
+    The `options` of a user's own code may have any.
+    """
+    if isinstance(value, int) and not -(2**63) <= value < 2**63:
+        raise VSRError(f"{file}: {'.'.join(keys)!r} is {value}: set it to a smaller number.")
+    if isinstance(value, dict | list) and "options" not in keys:
+        for key, inner in value.items() if isinstance(value, dict) else enumerate(value):
+            _check_integers(inner, file, (*keys, str(key)))
 
 
 def _check_version(tree: dict[str, object], path: Path) -> None:

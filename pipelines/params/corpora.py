@@ -168,7 +168,7 @@ class Excerpts(Strict):
 
     frames: Annotated[int, Field(ge=2)]
     """The number of frames in each excerpt."""
-    per_video: PositiveInt
+    per_video: Annotated[int, Field(gt=0, le=10**18)]
     """The most excerpts that one video gives. They are spread over its shots."""
     height: Annotated[int, Field(ge=32)] | None = optional()
     """Larger frames are downscaled to this height, or to this width if they are upright."""

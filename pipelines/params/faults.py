@@ -18,6 +18,8 @@ Location = tuple[int | str, ...]
 """The path to a value, as pydantic gives it: keys, indices, and names of a union's members."""
 
 MAX_SHOWN = 20
+_LONGEST_VALUE = 100
+"""The most characters of a list or a mapping that a message repeats."""
 
 _MISSING = ("missing", "union_tag_not_found")
 """pydantic's types of error for a missing key; the second is for a key such as `op` or `kind`."""
@@ -132,7 +134,10 @@ def sentence(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDetails]
         advice = _OWN_CODE.get(key, "") if "own" in known else ""
         return f"{where}: {unknown(key, fault['ctx']['tag'], known)} {advice}".rstrip()
     message = fault["msg"].removeprefix("Value error, ")
-    return f"{where!r} is {fault['input']!r}: {message[0].lower()}{message[1:]}."
+    # An error about a whole entry has all of it as its input, which would bury the message.
+    is_long = isinstance(fault["input"], dict | list) and len(repr(fault["input"])) > _LONGEST_VALUE
+    value = "" if is_long else f" is {fault['input']!r}"
+    return f"{where!r}{value}: {message[0].lower()}{message[1:]}."
 
 
 def _tag_key(fault: ErrorDetails) -> str:

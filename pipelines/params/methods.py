@@ -328,9 +328,9 @@ class Tiles(Strict):
 class ExistingNetwork(Strict):
     """An existing `nn.Module` that is used unchanged. It maps RGB in [0, 1] to the same range.
 
-    It keeps the weights that its constructor draws. All that a call changes on `self` while
-    restoring is undone when the call returns, and it must not change parameters. Its state dict
-    must hold only tensors.
+    It keeps the weights that its constructor draws, unless its recipe has `initial: near_base` and
+    it has a layer `last`. All that a call changes on `self` while restoring is undone when the call
+    returns, and it must not change parameters. Its state dict must hold only tensors.
     """
 
     model_config = ConfigDict(serialize_by_alias=True)
@@ -633,7 +633,8 @@ class Test(Strict):
     scores and the report's images are kept, so adding a metric restores the clips again."""
     sparse: dict[Term, Sparsity] | None = optional()
     """Score only every n-th frame by a slow metric of single frames. `{lpips_vgg: 10}` scores the
-    frames 5, 15, 25 and so on. `{lpips_vgg: middle}` scores only the middle frame of each clip."""
+    frames 5, 15, 25 and so on. `{lpips_vgg: middle}` scores only the middle frame of each clip.
+    Where frames were dropped, this applies to the given and to the interpolated frames apart."""
     optional: Choices | None = optional()
     """The `metrics` that may be skipped. If the code or weights of such a metric are missing, its
     column stays empty."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import chain
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from pipelines.params import controls, faults
+from pipelines.params.comparisons.schema import Compared
 from pipelines.params.comparisons.table import table
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Choice, Step, scale_range
@@ -23,6 +25,9 @@ if TYPE_CHECKING:
 
 MOST_STORES = 20
 """The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
+
+_OF_METHOD = re.compile(r"(params\.yaml: comparisons\.\w+: )(\w+)(: .*)", re.DOTALL)
+"""A message that begins with the `place_of` a comparison's method."""
 
 
 def check(params: Params) -> None:
@@ -56,7 +61,19 @@ def check(params: Params) -> None:
         with _collect_errors(errors):
             _check_claim(params, key)
     if errors:
-        raise VSRError("\nerror: ".join(dict.fromkeys(errors)))
+        raise VSRError("\nerror: ".join(_merged(errors)))
+
+
+def _merged(errors: Iterable[str]) -> list[str]:
+    """Give each message once. Methods of a comparison with the same fault are named together."""
+    methods: dict[tuple[str, str], dict[str, None]] = {}
+    for error in errors:
+        if of_method := _OF_METHOD.fullmatch(error):
+            place, method, fault = of_method.groups()
+            methods.setdefault((place, fault), {})[method] = None
+        else:
+            methods[error, ""] = {}
+    return [f"{place}{', '.join(names)}{fault}" for (place, fault), names in methods.items()]
 
 
 def _metrics_of(tests: Iterable[Test]) -> set[str]:
@@ -275,15 +292,38 @@ def _check_overrides(params: Params, errors: list[str]) -> None:
             try:
                 params.profile_of(key)
             except ValidationError as error:
-                fault = faults.sentence(faults.most_important(error), Profile.model_json_schema())
-                raise VSRError(f"params.yaml: {place_of(params, key)}: {fault}") from error
+                fault, row = faults.most_important(error), _row_of(params, key)
+                sentence = faults.sentence(fault, Profile.model_json_schema())
+                if row and fault["loc"] == ("training",):
+                    sentence = sentence.removesuffix(".") + _remedy(params, key, row)
+                raise VSRError(f"params.yaml: {place_of(params, key)}: {sentence}") from error
+
+
+def _remedy(params: Params, key: str, row: Compared) -> str:
+    """End the sentence about a recipe whose keys conflict, with those that the user can remove."""
+    comparison, experiment = params.comparisons[row.comparison], params.experiments[key]
+    own = next(each.training for each in comparison.methods if each.method == row.method)
+    written = [*own, *(comparison.training if isinstance(comparison.training, dict) else ())]
+    for name in written:
+        others = {
+            each: value for each, value in (experiment.overrides or {}).items() if each != name
+        }
+        with suppress(ValidationError):
+            profile = params.methods[experiment.method][experiment.profile]
+            experiment.model_copy(update={"overrides": others}).overridden(profile)
+            return f"; remove `{name}` from `training`, or leave that method out."
+    return "."
+
+
+def _row_of(params: Params, experiment: str) -> Compared | None:
+    """The row of a comparison that an experiment is a stage of, if any."""
+    return next((row for row in params.compared.values() if experiment in row.stages), None)
 
 
 def place_of(params: Params, experiment: str) -> str:
     """The entry of params.yaml that defines an experiment, for messages."""
-    for row in params.compared.values():
-        if experiment in row.stages:
-            return f"comparisons.{row.comparison}"
+    if row := _row_of(params, experiment):
+        return f"comparisons.{row.comparison}: {row.method}"
     return f"experiments.{experiment}"
 
 
@@ -370,6 +410,13 @@ def _check_mix(params: Params, key: str) -> None:
             "`prompt`, or use `captions`."
         )
     stores = len(experiment.corpora) + len(experiment.pairs) * (1 + len(experiment.prior_names))
+    most = (MOST_STORES // len(experiment.corpora) - 1) // (1 + len(experiment.prior_names))
+    if stores > MOST_STORES and most and _row_of(params, key):
+        raise VSRError(
+            f"params.yaml: {user}: one training can read its clips and priors under at most {most} "
+            f"degradations, and it has {len(experiment.degradations)}: move the others to `curves`, "
+            "which are only tested, or set `train: each`."
+        )
     if stores > MOST_STORES:
         raise VSRError(
             f"params.yaml: {user}: {key} would read {stores} sets of HR clips, LR clips and priors, "

@@ -21,7 +21,7 @@ Each row imports only from the rows below it, which import-linter checks.
 | `dvc/` | DVC's view of a workspace, and the generated files that it reads |
 | `branches.py` | finds the git branch that a run belongs to |
 | `experiments.py`, `shortcuts/` | the copy in which `dvc exp run` works; patches of DVC and Ray |
-| `dependencies/` | the fingerprints of code |
+| `dependencies/`, `failed_seeds.py` | the fingerprints of code; notes which trainings diverged, and marks their seeds |
 | `credentials.py`, `git.py`, `ledger.py`, `periodic.py`, `processes.py`, `repository.py`, `resources.py` | small helpers |
 
 A fault loses no finished work, and the same command then does the rest. The tests cause each of

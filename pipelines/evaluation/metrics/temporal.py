@@ -131,7 +131,7 @@ class _Flow:
         # Imported here to avoid a cycle: `flows` uses the luma of this package.
         from pipelines.priors.flows import Flows
 
-        self._flows = Flows(MODELS[name], device)
+        self._flows = Flows(MODELS[name], device, exact=True)
         self.details = {key: str(value) for key, value in weights.provenance(MODELS[name]).items()}
         self._recent = _RecentFlows()
 

@@ -56,7 +56,7 @@ def _add_comparison(key: str, comparison: Comparison, generated: Generated, root
     generated.tested_degradations += tested
     generated.degradations += [name for name in tested if name not in (GIVEN, RENDERED)]
     suite = {
-        "title": comparison.title or "The methods, trained alike",
+        "title": comparison.title or "The compared methods",
         "methods": rows,
         "corpora": tested_corpora,
         "degradations": tested,
@@ -75,12 +75,13 @@ def _add_method(
     known = table().methods.get(chosen.method)
     networks = pairs.networks_to_train(comparison, generated)
     names = []
-    for (learnt, tested), seed in product(networks, comparison.seeds):
+    for (learnt, tested), listed in product(networks, comparison.seeds):
         name = f"{key}_{chosen.method}"
         if comparison.train == "each":
             name += f"_{learnt[0]}"
-        if seed:  # so that adding a seed renames nothing
-            name += f"_seed{seed}"
+        if listed:  # so that adding a seed renames nothing
+            name += f"_seed{listed}"
+        seed = comparison.seed_of(chosen, listed)
         generated.degradations += [each for each in learnt if each not in (GIVEN, RENDERED)]
         generated.compared[name] = Compared(
             comparison=key,

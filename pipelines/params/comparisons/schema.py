@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import product
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
@@ -36,6 +37,11 @@ def _as_entry(method: object) -> object:
     return {"method": method} if isinstance(method, str) else method
 
 
+def _check_each_once(methods: list[ComparedMethod]) -> list[ComparedMethod]:
+    _check_unique([each.method for each in methods])
+    return methods
+
+
 class Comparison(Strict):
     """Several methods that are trained alike and tested in one table.
 
@@ -45,7 +51,9 @@ class Comparison(Strict):
     """
 
     methods: Annotated[
-        list[Annotated[ComparedMethod, BeforeValidator(_as_entry)]], Field(min_length=1)
+        list[Annotated[ComparedMethod, BeforeValidator(_as_entry)]],
+        Field(min_length=1),
+        AfterValidator(_check_each_once),
     ]
     """The methods to train: `dcgu`, `seem`, `dap`, `rdg`, `ada_vsr`, `sdatc`, `star`, `basicvsr`,
     `edvr`, another method of recipes/methods.yaml, or the name of your own network."""
@@ -69,7 +77,8 @@ class Comparison(Strict):
     `batch` or `crop`. With `papers`, each method has its paper's own recipe, and no common budget."""
     start: Literal["shipped", "scratch"] = "shipped"
     """Small networks are fine-tuned from the `shipped` weights, which were trained alike on
-    synthetic clips. With `scratch`, they begin with random weights, as your own network does."""
+    synthetic clips. With `scratch`, they begin with random weights, as your own network does. That
+    is refused for a `published` network that builds on a pretrained part, such as SPyNet."""
     seeds: Annotated[list[Seed], Field(min_length=1), AfterValidator(_check_unique)] = [0]
     """Each method is trained once for every seed. The table has their mean and spread."""
     references: Annotated[list[str], AfterValidator(_check_unique)] = ["bicubic"]
@@ -83,9 +92,29 @@ class Comparison(Strict):
         """The names under `corpus`."""
         return as_list(self.corpus)
 
+    def seed_of(self, chosen: ComparedMethod, listed: int) -> int:
+        """The seed of a method's training for one of the `seeds`. A `training` may name another."""
+        common = self.training if isinstance(self.training, dict) else {}
+        seed: int = (common | chosen.training).get("seed", listed)
+        return seed
+
+    @model_validator(mode="after")
+    def _check_seeds(self) -> Self:
+        for chosen, listed in product(self.methods, self.seeds):
+            seed = self.seed_of(chosen, listed)
+            if type(seed) is not int or not 0 <= seed < 2**63:
+                raise ValueError(
+                    f"the `seed` of {chosen.method} is {seed!r}: set it to 0 or another whole number"
+                )
+            if seed != listed and self.seeds != [0]:
+                raise ValueError(
+                    f"`seed: {seed}` in the `training` of {chosen.method} contradicts `seeds`: "
+                    "remove it"
+                )
+        return self
+
     @model_validator(mode="after")
     def _check_combination(self) -> Self:
-        _check_unique([each.method for each in self.methods])
         _check_unique([*self.degradations, *self.curves])
         if self.curves and self.train == "each":
             raise ValueError("with `train: each`, no network is trained for `curves`: remove one")

@@ -23,6 +23,11 @@ _STEPS_BETWEEN_VALIDATIONS = 5000
 _LEAST_VALIDATIONS = 2
 
 
+def validation_spacing(steps: int) -> int:
+    """The `validate_every` that a comparison gives a stage of so many steps by default."""
+    return min(_STEPS_BETWEEN_VALIDATIONS, -(-steps // _LEAST_VALIDATIONS))
+
+
 @dataclass(frozen=True)
 class Trainings:
     """The trainings of one method in a comparison.
@@ -92,10 +97,24 @@ class Trainings:
             keeps = ["clip_length"] if network and network.takes == "window" else []
             return Needs(stages=[Stage(method=word, profile=profile, keeps=keeps)])
         own = [file.stem for file in (self.root / checkout.NETWORKS).glob("[!_]*.py")]
+        if word not in own and word in table().methods:
+            raise self._no_profile(word, str(profile))
         if word not in own:
             raise unknown("method", word, [*table().methods, *own])
         self.generated.entries["methods", word, "compared"] = {}
         return Needs(stages=[Stage(method=word, profile="compared")])
+
+    def _no_profile(self, word: str, profile: str) -> VSRError:
+        """The error for a `profile` beside the word of a paper, whose network has another name."""
+        needs: Needs = getattr(table().methods[word], self.comparison.size)
+        network = needs.stages[-1].method
+        advice = "remove `profile`"
+        found = self.generated.written.methods.get(network, {}).get(profile)
+        groups = found.training.groups if found and found.training else []
+        # Under the name of its network, a method gets neither priors nor pretrained parts.
+        if found and not needs.prior and not any(each.frozen or not each.rate for each in groups):
+            advice += f", or name its network, as in {{method: {network}, profile: {profile}}}"
+        return VSRError(f"{word} brings its own profile: {advice}.")
 
     @property
     def _shipped(self) -> str | None:
@@ -121,6 +140,11 @@ class Trainings:
             return part or SCRATCH
         else:
             entry, name = table().parts[part], f"{self.key}_{part}"
+            if "weights" in entry and self.comparison.start == SCRATCH:
+                raise VSRError(
+                    f"{self.chosen.method} builds on the pretrained part {part}, and so cannot begin "
+                    "with random weights: remove `start`, or leave that method out."
+                )
         return self.generated.add("starts", name, {**entry, "corpus": self.corpora[0]})
 
     def _later_start(self, before: str, stage: Stage, learnt: list[str]) -> str:
@@ -154,8 +178,7 @@ class Trainings:
         keys["iterations"] = end - first
         if first:
             keys["samples_after"] = first
-        spacing = min(_STEPS_BETWEEN_VALIDATIONS, -(-(end - first) // _LEAST_VALIDATIONS))
-        return {"validate_every": spacing, **keys}
+        return {"validate_every": validation_spacing(end - first), **keys}
 
     def _steps(self, total: object) -> list[tuple[int, int]]:
         """Divide the budget's steps among the stages; return where each begins and ends."""

@@ -16,6 +16,7 @@ from pipelines.evaluation.results import (
     SEED_MISSING,
     Cell,
 )
+from pipelines.evaluation.versions import OTHER_VERSION
 from pipelines.params import Params
 from pipelines.report.analysis import facts, gains, lineup, tables, titles
 from pipelines.report.analysis.lineup import Entrant, Lineup, Outcome
@@ -308,7 +309,7 @@ def answers(
         references = set() if ranks_all else gains.references(entrants, pair, outcomes)
         ranked = [outcome for outcome in outcomes if outcome.entrant.name not in references]
         base = next((each for each in outcomes if reference in each.entrant.members), None)
-        other_budgets = entrants.other_budgets(outcome.entrant for outcome in ranked)
+        other_budgets = entrants.other_budgets([outcome.entrant for outcome in ranked], cells)
         contenders = [
             Contender(
                 method=outcome.cell.method,
@@ -510,9 +511,10 @@ def unranked(params: Params, cells: Iterable[Cell]) -> list[str]:
             sentences.append(
                 f"{cell.method} is not ranked {where}: it may have been trained on these clips."
             )
-        for metric in cell.gaps(str(cell.lead_protocol)):
-            if metric in cell.lead.skipped:
-                label, reason = tables.heading(metric).label, cell.lead.skipped[metric]
+        gaps = cell.gaps(str(cell.lead_protocol))
+        for metric, reason in cell.lead.skipped.items():
+            if metric in gaps or reason.startswith(OTHER_VERSION):
+                label = tables.heading(metric).label
                 sentences.append(f"{cell.method} is not ranked by {label} {where}: {reason}.")
     return list(dict.fromkeys(sentences))
 

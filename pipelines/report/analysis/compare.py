@@ -9,7 +9,7 @@ import csv
 import io
 import textwrap
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 
 from rich.table import Table
 from rich.text import Text
@@ -18,7 +18,7 @@ from pipelines.evaluation import metrics as registry
 from pipelines.evaluation import protocols
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import statistics, tables, titles
+from pipelines.report.analysis import lineup, statistics, tables, titles
 from pipelines.report.analysis.facts import significant
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.overview import difference
@@ -48,6 +48,8 @@ class Standing:
     cell: Cell | None
     values: tuple[Value, ...]
     missing: str | None = None
+    other_budget: tuple[str, ...] = ()
+    """The respects in which it was not trained like the other methods that are compared."""
 
 
 @dataclass(frozen=True)
@@ -123,8 +125,12 @@ def compare(
                     spreads = statistics.over_seeds(outcome.seeds, pair.protocol)
                     listed = [method for method in methods if method in outcome.entrant.members]
                     seeds |= dict.fromkeys(listed, spreads)
+            other_budgets = entrants.other_budgets_among([cell for cell in pair_cells if cell])
             rows = tuple(
-                _row(entrants, method, cell, pair_cells[0], heads, pair)
+                replace(
+                    _row(entrants, method, cell, pair_cells[0], heads, pair),
+                    other_budget=other_budgets.get(method, ()),
+                )
                 for method, cell in zip(methods, pair_cells, strict=True)
             )
             degradation_title = titles.of_degradation(params, pair.degradation)
@@ -209,6 +215,7 @@ COLUMNS = (
     *("value", "difference", "low", "high", "clips", "verdict", "why"),
     *("seeds", "seeds_mean", "seeds_deviation"),
     *("parameters", "gmacs", "seconds_per_frame", "device", "lr_height", "lr_width"),
+    "other_budget",
 )
 
 
@@ -232,6 +239,7 @@ def records(compared: Iterable[Comparison]) -> list[dict[str, object]]:
                     "metric": metric.name,
                     "value": value.value,
                     "why": value.why,
+                    "other_budget": ", ".join(row.other_budget) or None,
                     **_cost(row.cell),
                 }
                 if value.difference:
@@ -300,7 +308,7 @@ def terminal(compared: Comparison) -> Table:
     table.add_column(Text("parameters,\nper frame"), justify="right", overflow="fold")
     for row in compared.rows:
         caveats = tables.caveats_of(row.cell) if row.cell else []
-        marks = tables.footnotes(caveats, notes)
+        marks = tables.footnotes(filter(None, [*caveats, lineup.mark(row.other_budget)]), notes)
         words = textwrap.wrap(compared.method_titles.get(row.method, ""), _LONGEST_TITLE)
         name = row.method + "".join(f" [{number}]" for number in marks)
         cells = [Text("\n".join([*words, name]))]

@@ -14,8 +14,7 @@ from statistics import fmean
 
 from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params
-from pipelines.params.comparisons.schema import PAPERS, Comparison
-from pipelines.report.analysis import budgets, statistics
+from pipelines.report.analysis import alike, budgets, statistics
 from pipelines.report.analysis.budgets import Budget
 from pipelines.report.analysis.statistics import Difference, Spread
 
@@ -220,27 +219,20 @@ class Lineup:
         names = self.references(self.entrants(competing), suites)
         return {cell.method for cell in cells if self[cell.method].name in names}
 
-    def other_budgets(self, ranked: Iterable[Entrant]) -> dict[str, tuple[str, ...]]:
+    def other_budgets(
+        self, ranked: Iterable[Entrant], cells: Iterable[Cell]
+    ) -> dict[str, tuple[str, ...]]:
         """For each ranked entrant that was not trained like the others: in which respects."""
-        trained = [entrant for entrant in ranked if entrant.is_trained]
-        given = {entrant.name: entrant.budget for entrant in trained}
-        comparison = self._shared_comparison(trained)
-        if comparison is None:
-            found = budgets.differences(given)
-        else:
-            # Each method brings its own window of frames, and its own pretrained parts.
-            found = budgets.differences(given, ignored=(budgets.FRAMES, budgets.START))
-            has_shipped_starts = comparison.size == "small" and comparison.start == "shipped"
-            from_scratch = [name for name, budget in given.items() if not budget.is_pretrained]
-            if has_shipped_starts and len(from_scratch) < len(given):
-                found |= {name: (*found[name], budgets.START) for name in from_scratch}
+        trained = {entrant.name: entrant.members for entrant in ranked if entrant.is_trained}
+        found = alike.differences(self.params, trained, cells)
         return {name: aspects for name, aspects in found.items() if aspects}
 
-    def _shared_comparison(self, entrants: Sequence[Entrant]) -> Comparison | None:
-        """The comparison that gives all of these entrants one budget, if there is one."""
-        keys = {entrant.comparison for entrant in entrants}
-        comparison = self.params.comparisons.get(keys.pop() or "") if len(keys) == 1 else None
-        return comparison if comparison and comparison.training != PAPERS else None
+    def other_budgets_among(self, cells: Sequence[Cell]) -> dict[str, tuple[str, ...]]:
+        """`other_budgets` by method, among the scored results of one test pair, ranked or not."""
+        apart = self.references_among(cells)
+        methods = [cell.method for cell in cells if cell.applicable and cell.method not in apart]
+        found = self.other_budgets(self.entrants(methods), cells)
+        return {method: found.get(self[method].name, ()) for method in methods}
 
 
 def _entrants(params: Params) -> dict[str, Entrant]:

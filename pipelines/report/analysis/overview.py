@@ -123,6 +123,7 @@ COLUMNS = [
     "missing",
 ]
 COLUMNS += ["reference", "difference", "low", "high", "published", "comparable", "notes", "verdict"]
+COLUMNS += ["other_budget", "caveats"]
 
 
 def long(
@@ -134,12 +135,19 @@ def long(
     the mean. `missing` says why there is no value. A method that does not apply to a pair has one
     row. Rows of means also have the `difference` from the method `reference` with the ends of its
     interval, and the `published` figure with whether it is comparable and its `verdict`. Costs are
-    listed as metrics without a protocol.
+    listed as metrics without a protocol. `other_budget` names the respects in which the method was
+    not trained like the others on the pair, and `caveats` has the warnings of its result.
     """
     rows: list[dict[str, object]] = []
     entrants = Lineup(params)
     for pair in pairs:
-        rows += _rows(entrants, pair, methods, cells)
+        results = {cell.method: cell for cell in tables.on_pair(cells, pair)}
+        other_budgets = entrants.other_budgets_among([*results.values()])
+        for row in _rows(entrants, pair, methods, cells):
+            cell = results[str(row["method"])]
+            row["other_budget"] = ", ".join(other_budgets.get(cell.method, ()))
+            row["caveats"] = "; ".join(tables.caveats_of(cell))
+            rows.append(row)
     numbers = ["value", "difference", "low", "high", "published"]
     return (
         pd.DataFrame(rows, columns=COLUMNS)

@@ -159,7 +159,7 @@ def _name_parts(row: Row) -> list[str]:
     """A method's name in words, its tags, its key, and the mark of another budget."""
     parts = [row.words.name, f"({', '.join(row.words.tags)})" if row.words.tags else ""]
     parts.append(f"· {row.key}" if row.words.name else row.key)
-    parts.append(f"[{lineup.OTHER_BUDGET}]" if row.other_budget else "")
+    parts.append(f"[{lineup.mark(row.other_budget)}]" if row.other_budget else "")
     return [part for part in parts if part]
 
 

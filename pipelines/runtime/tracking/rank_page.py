@@ -35,6 +35,8 @@ class Row:
     gain: str
     value: float
     colour: str
+    budget: str = ""
+    """How it was not trained like the other ranked methods, if it was not."""
 
 
 @dataclass(frozen=True)
@@ -57,12 +59,16 @@ class Ranking:
         return round(100 * (min(row.value, 0) - low) / span), round(100 * abs(row.value) / span)
 
 
-def log(report: tracking.Run, rankings: Sequence[Ranking]) -> None:
-    """Give a report's run the page. Raises `VSRError` if MLflow fails."""
+def log(report: tracking.Run, rankings: Sequence[Ranking], unranked: Sequence[str]) -> None:
+    """Give a report's run the page, which begins with the sentences `unranked`.
+
+    Raises `VSRError` if MLflow fails.
+    """
     from jinja2 import Template
 
     source = Path(__file__).with_suffix(".html.j2").read_text(encoding="utf-8")
-    page = Template(source, autoescape=True, trim_blocks=True).render(rankings=rankings)
+    template = Template(source, autoescape=True, trim_blocks=True)
+    page = template.render(rankings=rankings, unranked=unranked)
     with TemporaryDirectory() as folder:
         Path(folder, _FILE).write_text(page, encoding="utf-8")
         report.artifact(Path(folder, _FILE))

@@ -18,7 +18,7 @@ from itertools import product
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params, Suite
-from pipelines.report.analysis import gains, summary, tables, titles, trainings
+from pipelines.report.analysis import answer, gains, summary, tables, titles, trainings
 from pipelines.report.analysis.gains import Gain
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.runtime import tracking
@@ -43,6 +43,9 @@ MINIATURE = "Miniature"
 
 BUDGET = "Budget"
 """The tag that marks a network which was not trained like those that it is ranked against."""
+
+CAVEAT = "Caveat"
+"""The tag with the warnings of a result, such as why it has no rank."""
 
 SEEDS, NOTE = "Seeds", "Note"
 """The tags with the number of seeds behind a gain, and with how a method differs from its paper."""
@@ -118,6 +121,7 @@ def update(
             wanted |= _log_standing(run, tags, metric, key, standing)
         seeds = max((each[key].seeds for each in standings.values() if key in each), default=1)
         wanted[SEEDS] = f"mean of {seeds}" if seeds > 1 else None
+        wanted[CAVEAT] = "; ".join(tables.caveats_of(cell)) or None
         wanted.update(crops.log(run, tags, cell))
         run.tag(membership.changed(tags, wanted))
         described[key] = wanted
@@ -126,7 +130,8 @@ def update(
         standing = standings[table.metrics[0]]
         views.save_view(EVALUATIONS, name, _view(name, table, results, standing, entrants))
         rankings.append(_ranking(name, table, standing, described))
-    rank_page.log(report, [rankings[0], *rankings[2:], rankings[1]])  # all results come last
+    in_order = [rankings[0], *rankings[2:], rankings[1]]  # all results come last
+    rank_page.log(report, in_order, answer.unranked(params, cells))
 
 
 def _ranking(
@@ -150,6 +155,7 @@ def _ranking(
             gain=tags[_gain_tag(metric)] or "",
             value=standing[key].over_reference or 0.0,
             colour=tags.get(COLOUR) or "grey",
+            budget=(tags.get(BUDGET) or "") if standing[key].rank else "",
         )
         rows.setdefault(f"{corpus}: {tags[DEGRADATION]}", []).append(row)
     return rank_page.Ranking(name, table.title, _gain_tag(metric), rows)
@@ -326,6 +332,8 @@ def _view(
         views.tag(_gain_tag(lead)): 128 + wider,
         views.tag(MINIATURE): 76,
     }
+    if any(tables.caveats_of(results[key]) for key in table.rows):
+        columns[views.tag(CAVEAT)] = 280
     if any(standing[key].seeds > 1 for key in table.rows if key in standing):
         columns[views.tag(SEEDS)] = 90
     shown = entrants.entrants(key[0] for key in table.rows if key[0] in params.tested)

@@ -373,12 +373,25 @@ def test_means_of_several_protocols_are_refused() -> None:
 
 
 @pytest.mark.parametrize(
-    ("sparsity", "frames", "scored"), [("middle", 9, [4]), ("middle", 1, [0]), (4, 9, [2, 6])]
+    ("sparsity", "frames", "time_scale", "scored"),
+    [
+        ("middle", 9, 1, [4]),
+        ("middle", 1, 1, [0]),
+        (4, 9, 1, [2, 6]),
+        ("middle", 1, 2, [0]),
+        ("middle", 7, 2, [3, 4]),
+        ("middle", 9, 2, [4, 5]),
+        ("middle", 33, 2, [16, 17]),
+        ("middle", 9, 4, [4, 5, 6, 7]),
+        (4, 17, 2, [4, 5, 12, 13]),
+    ],
 )
-def test_a_sparse_metric_scores_only_its_frames(sparsity, frames, scored):
+def test_a_sparse_metric_scores_few_frames_of_each_kind(sparsity, frames, time_scale, scored):
     truth = np.random.default_rng(0).integers(0, 200, (frames, 16, 16, 3), dtype=np.uint8)
     restored = [frame + np.uint8(1 + index) for index, frame in enumerate(truth)]
     protocol = replace(protocols.get("rgb"), sparse=(("psnr", sparsity),))
-    found = score(restored, list(truth), protocol, "psnr")
+    found = score_clip(
+        restored, truth, protocol, ["psnr"], clip="c", frames=frames, time_scale=time_scale
+    )
     expected = np.mean([20 * np.log10(255 / (1 + index)) for index in scored])
     assert found.values["psnr"] == pytest.approx(expected)

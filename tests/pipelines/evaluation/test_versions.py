@@ -5,7 +5,9 @@ from importlib import metadata
 from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Clip, ClipAttributes
 from pipelines.evaluation import versions
+from pipelines.evaluation.collected_scores import KnownScores
 from pipelines.evaluation.results import Result
+from tests.support import fabricated
 
 
 def compressed(ffmpeg):
@@ -36,6 +38,18 @@ def test_a_mixture_shows_within_a_result_and_between_results():
     assert (
         versions.mixed_metrics([scored(versions.merge([versions.merge([old, new]), new]))]) == said
     )
+
+
+def test_only_scores_of_the_installed_version_are_reused(tmp_path):
+    folder = tmp_path / "one/parallax/bi_x4"
+    fabricated.result(folder, "one", "bicubic", 0, ["lpips_alex"])
+    older = {"lpips_alex": {"package": "torchmetrics 0.1"}}
+    clip = fabricated.CLIPS[0]
+    for tools, is_reused in (versions.of_packages(["lpips_alex"]), True), (older, False):
+        fabricated.change(tmp_path, "one", "bi_x4", measured_with=tools)
+        known = KnownScores(["y", "rgb"], ["psnr", "lpips_alex"], [])
+        known.add_earlier(folder, [clip])
+        assert ("lpips_alex" not in known.missing(clip)) == is_reused
 
 
 def test_only_metrics_of_other_packages_record_a_version():

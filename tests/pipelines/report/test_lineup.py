@@ -200,7 +200,7 @@ def test_the_interval_over_clips_and_unequal_numbers_of_seeds():
         (experiment(degradation="bd_x4"), ("data",)),
         (
             experiment(start="lite") | {"method": "lite", "profile": "small_tuned"},
-            ("initial checkpoint",),
+            ("validate every", "initial", "keep", "validate on", "initial checkpoint"),
         ),
     ],
 )

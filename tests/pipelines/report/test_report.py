@@ -604,12 +604,23 @@ def test_a_clone_keeps_the_curves_of_the_report_that_it_has_pulled(tmp_path: Pat
     assert published() == first
 
 
-def test_a_column_from_two_versions_of_a_package_has_a_footnote(tmp_path: Path) -> None:
+def test_scores_of_an_older_version_of_a_package_are_left_out(tmp_path: Path) -> None:
+    def scored_with(**by_method: str) -> tables.Table:
+        for method, version in by_method.items():
+            tools = {"ssim": {"package": f"tool {version}"}}
+            fabricated.change(tmp_path, method, "bi_x4", measured_with=tools)
+        cells = reading.current(reading.load(tmp_path))
+        return tables.suite(fabricated.params(["bi_x4"]), "first_look", cells)
+
     fabricated.results(tmp_path, degradations=["bi_x4"])
-    for method, version in ("bicubic", "1.0"), ("basicvsr_bi", "2.0"):
-        tools = {"ssim": {"package": f"tool {version}"}}
-        fabricated.change(tmp_path, method, "bi_x4", measured_with=tools)
-    table = tables.suite(fabricated.params(["bi_x4"]), "first_look", reading.load(tmp_path))
-    assert [entry.notes for entry in table.rows[0].entries] == [(), (1,)]
+    table = scored_with(bicubic="1.9", basicvsr_bi="1.10")
+    missing = [
+        (row.name, each.metric.name)
+        for row in table.rows
+        for each in row.entries
+        if each.value is None
+    ]
+    assert missing == [("bicubic", "ssim")]
     for text in formats.markdown(table), latex.latex(table):
-        assert "ssim mixes the values of tool 1.0 and tool 2.0" in text
+        assert "it comes from tool 1.9, and other scores from tool 1.10" in text
+    assert all(each.value for row in scored_with(bicubic="1.10").rows for each in row.entries)

@@ -112,7 +112,7 @@ class Entry:
     """One metric value in a table, with its mark as best or second best.
 
     A missing value is None. `notes` are the numbers of its footnotes. They say why the value is
-    missing, or warn that the column was scored by several versions of a tool. `difference` is from
+    missing, or warn that the column is ranked by frames without detail. `difference` is from
     the table's reference method, if it has one. `deviation` is that of the value over the seeds of
     its row, if there are several.
     """

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from pipelines.evaluation import flat_frames, versions
+from pipelines.evaluation import flat_frames
 from pipelines.evaluation import metrics as registry
 from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params, Suite
@@ -46,7 +46,7 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
         references = set()  # no trained method has a score yet
     listed.sort(key=lambda entrant: entrant.name not in references)
     other_budgets = entrants.other_budgets(
-        each for each in competing if each.name not in references
+        [each for each in competing if each.name not in references], cells
     )
 
     # Values are ranked within a column, so the table is first built by pair, then by method.
@@ -115,11 +115,8 @@ class _Ranked:
     pair: Pair
     outcome: Outcome | None
     entries: tuple[Entry, ...]
-    mixtures: Sequence[str]
-    """A sentence for each metric whose values on this pair need a warning.
-
-    They come from several versions of a tool, or their ranking depends on frames without detail.
-    """
+    warnings: Sequence[str]
+    """A sentence for each metric whose ranking on this pair depends on frames without detail."""
 
     @property
     def cell(self) -> Cell | None:
@@ -132,19 +129,14 @@ def _ranked(
     """Mark the best values among the outcomes on a pair. `references` names those not to rank."""
     cells = [outcome.cell if outcome else None for outcome in column]
     scores = [_scores(cell, pair.protocol) for cell in cells]
-    all_seeds: list[Cell] = []
     apart = set()
     by_method = {}
     for outcome, own_scores in zip(column, scores, strict=True):
         if outcome and own_scores:
-            all_seeds += outcome.seeds
             by_method[outcome.cell.method] = own_scores
             if outcome.entrant.name in references:
                 apart.add(outcome.cell.method)
-    mixtures = [
-        *versions.mixed_metrics(all_seeds),
-        *flat_frames.changed_rankings(by_method, [metric.name for metric in metrics]),
-    ]
+    warnings = flat_frames.changed_rankings(by_method, [metric.name for metric in metrics])
     ranked = []
     marked = rank_scores(scores, metrics, unranked_among(cells, apart))
     for outcome, entries in zip(column, marked, strict=True):
@@ -152,7 +144,7 @@ def _ranked(
         for entry in entries:
             spread = outcome.spread(pair.protocol, entry.metric.name) if outcome else None
             with_spreads.append(replace(entry, deviation=spread.deviation if spread else None))
-        ranked.append(_Ranked(pair, outcome, tuple(with_spreads), mixtures))
+        ranked.append(_Ranked(pair, outcome, tuple(with_spreads), warnings))
     return ranked
 
 
@@ -212,8 +204,8 @@ def _place(params: Params, result: _Ranked, shared_notes: list[str], notes: list
     entries = []
     for entry in explained(result.entries, scores, notes):
         # Each of those sentences begins with its metric's name.
-        mixtures = [text for text in result.mixtures if text.startswith(f"{entry.metric.name} ")]
-        numbers = entry.notes + footnotes(mixtures, notes)
+        warnings = [text for text in result.warnings if text.startswith(f"{entry.metric.name} ")]
+        numbers = entry.notes + footnotes(warnings, notes)
         published = beside(params, cell, protocol, entry, notes)
         entries.append(replace(entry, notes=numbers, published=published))
     own_notes = [note for note in cell.notes if note not in shared_notes]

@@ -22,7 +22,7 @@ from pipelines.evaluation import results
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import colours, titles
 from pipelines.runtime import experiments, tracking
-from pipelines.runtime.tracking import crops, tracked, web
+from pipelines.runtime.tracking import crops, rank_page, tracked, web
 from tests.support import choices, fabricated
 from tests.support.front_door import VSR
 from tests.support.servers import free_port
@@ -95,6 +95,19 @@ def in_view(client, name: str):
     row = f"tags.`vsr.row.{name}`"
     runs = client.search_runs([experiment], f"{row} LIKE '%'", order_by=[row])
     return {run.data.tags["vsr.name"]: run.data for run in runs}
+
+
+@pytest.mark.slow
+def test_a_run_and_the_page_of_ranks_say_why_a_row_has_no_rank(client, tmp_path):
+    params = study(looks={"metrics": ["psnr"]})
+    folder = fabricated.results(tmp_path / "results", METHODS, ["crf25_x4"])
+    fabricated.change(folder, "basicvsr_bi", "crf25_x4", caveats=[results.SEED_DIVERGED])
+    report(tmp_path, results.load(folder), params)
+    tags = in_view(client, "looks")["basicvsr_bi"].tags
+    assert tags["Caveat"] == results.SEED_DIVERGED and "PSNR rank" not in tags
+    (run,) = tracking.find_runs(rank_page.REPORTS)
+    page = Path(client.download_artifacts(run.id, "ranks.html", str(tmp_path))).read_text()
+    assert "basicvsr_bi is not ranked: another of its seeds diverged." in page
 
 
 @pytest.mark.slow

@@ -8,6 +8,8 @@ from __future__ import annotations
 import cv2
 import numpy as np
 
+from pipelines.clips.excerpts import lettering
+
 LEVELS = 6
 MEASURES = ("sharpness", "noise", "blockiness")
 
@@ -29,6 +31,11 @@ _ROUNDING = np.square(_DETAIL).sum() / 8
 """The energy of the detail that rounding to 8 bits adds."""
 _STRONG = 0.25
 """A tile is judged if its edges have this share of the energy of the fourth strongest's."""
+_LEAST_EDGES = 0.1
+"""Beside text there is a picture, and no plain ground, if its strong tiles have this much energy of
+edges."""
+_SOFTER = 0.8
+"""That picture is judged alone if it has under this share of the sharpness with the text."""
 _MAX_RISE = 1.15
 """If a level seems more than so many times sharper than the next, its detail is a codec's."""
 _QUIET = 0.15
@@ -49,20 +56,30 @@ def measure(luma: np.ndarray) -> np.ndarray:
     """The `MEASURES` of a luma (H, W) uint8 at each level, (3, LEVELS).
 
     - *sharpness* is the amplitude of fine detail over that of the edges, where the picture has its
-      strongest edges. So a blurred background and a plain sky do not count.
+      strongest edges. So a blurred background and a plain sky do not count. Neither does sharp
+      text over a softer picture.
     - *noise* is the standard deviation of its grain, in 8-bit levels.
     - *blockiness* is by what share the steps across the edges of a codec's blocks exceed others.
     """
-    rows = []
+    beside_text = _beside_text(luma)
+    rows, tiles = [], []
     for level in range(LEVELS):
-        rows.append(_of_level(luma, _BLOCK >> level))
+        of_tiles, *of_level = _of_level(luma, _BLOCK >> level)
+        tiles.append(of_tiles)
+        rows.append(of_level)
         height, width = luma.shape[0] // 2, luma.shape[1] // 2
         if min(height, width) < _SMALLEST:
             break
         even = luma[: 2 * height, : 2 * width]
         luma = cv2.resize(even, (width, height), interpolation=cv2.INTER_AREA)
-    sharpness, grain, blockiness = np.array(rows).T
-    found = np.array([_sharpness(sharpness), _noise(grain), blockiness])
+    grain, blockiness = np.array(rows).T
+    sharpness = _sharpness(np.array(tiles))
+    if _TILES**2 / 4 <= beside_text.sum() < _TILES**2:
+        picture = np.array(tiles)[..., beside_text]
+        alone = _sharpness(picture)
+        if np.sort(picture[0, 0])[-4] >= _LEAST_EDGES and alone[0] < _SOFTER * sharpness[0]:
+            sharpness = alone
+    found = np.array([sharpness, _noise(grain), blockiness])
     return np.pad(found, [(0, 0), (0, LEVELS - len(rows))], mode="edge")
 
 
@@ -76,8 +93,33 @@ def at_scale(measured: np.ndarray, scale: float) -> np.ndarray:
     return np.asarray(measured @ weights)
 
 
-def _sharpness(shares: np.ndarray) -> np.ndarray:
-    """The sharpness at each level, given its amplitude of fine detail over that of the edges."""
+def _beside_text(luma: np.ndarray) -> np.ndarray:
+    """Whether each tile is in no row or column of tiles with sharp text, (_TILES ** 2,).
+
+    Text runs along the columns in a video that is stored on its side.
+    """
+    free = []
+    for upright in luma, luma.T:
+        stride = _stride(len(upright))
+        lines = upright[::stride].astype(np.float32, order="C")
+        detail = np.square(cv2.filter2D(lines, -1, _DETAIL[None]))
+        text = np.flatnonzero(lettering.rows(detail, stride, _ROUNDING))
+        # `_energies` drops the last few lines, but hardly any pixels along a line.
+        covered = [text // max(1, len(lines) // _TILES), text * _TILES // len(lines)]
+        free.append(~np.isin(np.arange(_TILES), covered))
+    return np.outer(*free).ravel()
+
+
+def _share_of_detail(edges: np.ndarray, detail: np.ndarray) -> float:
+    """The amplitude of fine detail over that of the edges, in the strong ones of some tiles."""
+    is_strong = edges >= _STRONG * np.sort(edges)[-4]
+    shares = (detail - _ROUNDING).clip(0) / (edges + 1e-3)
+    return float(np.sqrt(np.median(shares[is_strong])))
+
+
+def _sharpness(tiles: np.ndarray) -> np.ndarray:
+    """The sharpness at each level, given the energies of edges and detail, (levels, 2, tiles)."""
+    shares = np.array([_share_of_detail(*of_level) for of_level in tiles])
     # Upscaling cuts the detail off at one size, which tells it from a subject with gentle edges.
     coarser = np.append(shares[1:], 0).clip(shares + 1e-6)
     sharpness = shares * np.sqrt(shares / coarser)
@@ -97,21 +139,24 @@ def _noise(grain: np.ndarray) -> np.ndarray:
     return np.asarray(np.minimum(lost, grain[0] * _KEPT_NOISE ** np.arange(len(grain))))
 
 
-def _of_level(luma: np.ndarray, block: int) -> tuple[float, float, float]:
-    """The sharpness, the fine detail of the quietest tiles, and the blockiness of one level."""
+def _of_level(luma: np.ndarray, block: int) -> tuple[np.ndarray, float, float]:
+    """Measure one level.
+
+    Returns:
+        The energies of edges and of detail in each tile, (2, _TILES ** 2); the fine detail of the
+        quietest tiles; and the blockiness.
+    """
     rows = luma[:: _stride(luma.shape[0])].astype(np.float32)
     columns = luma[:, :: _stride(luma.shape[1])].T.astype(np.float32, order="C")
 
     def along_both(kernel: np.ndarray) -> np.ndarray:
         return np.array([_energies(rows, kernel).ravel(), _energies(columns, kernel).T.ravel()])
 
-    edges, detail = along_both(_EDGES).mean(0), along_both(_DETAIL).mean(0)
-    is_strong = edges >= _STRONG * np.sort(edges)[-4]
-    shares = (detail - _ROUNDING).clip(0) / (edges + 1e-3)
+    tiles = np.array([along_both(_EDGES).mean(0), along_both(_DETAIL).mean(0)])
     # Noise shows in both directions, and combing in one.
     grain = np.sort(along_both(_GRAIN).min(0))[int(_QUIET * _TILES**2)]
     blockiness = (_blockiness(rows, block) + _blockiness(columns, block)) / 2
-    return float(np.sqrt(np.median(shares[is_strong]))), float(np.sqrt(grain)), blockiness
+    return tiles, float(np.sqrt(grain)), blockiness
 
 
 def _stride(lines: int) -> int:

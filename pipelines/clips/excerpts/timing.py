@@ -19,6 +19,10 @@ _MIN_STEP = 0.25
 """The least mean change of all cells at these two places, as a share of `min_motion`."""
 _SKIP = 1.6
 """A copy stands in for a lost frame if the step after it is this many times the usual one."""
+_LOST = 1.5
+"""A frame was lost in a step that is this many times those beside it, if these are the same."""
+_KEYFRAME = 1.0
+"""A keyframe adds up to this many 8-bit levels to a step."""
 _SAME_STEP = 1.25
 """Stamps are only rounded if the steps across their long gaps are under this multiple of others."""
 _RESTART = 16
@@ -84,12 +88,27 @@ def uneven(
     holds = np.diff(firsts)
     is_longer = holds > median_filter(holds, 5, mode="mirror")
     skips = is_longer & (steps[:-1] > _SKIP * median_filter(steps[:-1], 5, mode="mirror"))
+    skips |= _lost(steps[:-1], max_jitter)
     is_uneven |= sliding_window_view(skips, length - 1).any(1)
     if stamps is not None and not _are_rounded(np.diff(stamps) / holds, steps[:-1]):
         gaps = sliding_window_view(np.diff(stamps) / holds, length - 1)
         mean = gaps.mean(1, keepdims=True)
         is_uneven |= (np.abs(gaps - mean) > max_jitter * mean).any(1)
     return np.asarray(is_uneven)
+
+
+def _lost(steps: np.ndarray, max_jitter: float) -> np.ndarray:
+    """Whether a frame is missing in each step of steady motion, though no stamp or copy shows it.
+
+    A conversion from 30 to 24 frames per second leaves such steps. Real motion changes gradually.
+    """
+    if len(steps) < 3:
+        return np.zeros(len(steps), bool)
+    around = np.pad(steps, 1, mode="reflect")
+    low, high = np.sort([around[:-2], around[2:]], axis=0)
+    is_large = steps > np.maximum(max(_LOST, 1 + max_jitter) * high, high + _KEYFRAME)
+    is_large[[0, -1]] = False  # one neighbour does not show that the motion is steady
+    return np.asarray(is_large & (high < _SAME_STEP * low))
 
 
 def _are_rounded(gaps: np.ndarray, steps: np.ndarray) -> bool:

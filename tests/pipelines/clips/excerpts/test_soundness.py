@@ -1,5 +1,7 @@
 """Excerpts are sharp, clean, whole and without copies, and sound footage is not lost."""
 
+from itertools import product
+
 import cv2
 import numpy as np
 import pytest
@@ -56,6 +58,29 @@ def test_upscaled_footage_is_downscaled_until_it_is_sharp(tmp_path):
     frames, about = excerpt(film(tmp_path / "a.mp4", enlarged(pan(size=(160, 192)), 2)))
     assert 128 <= frames.shape[1] <= 192
     assert "made smaller for its sharpness" in about.parameters["conversions"]
+
+
+def lettered(frames, *heights):
+    """The frames with a line of outlined text at each of these shares of their height."""
+    frames = np.array(frames)
+    for frame, height in product(frames, heights):
+        for colour, thickness in ((0, 0, 0), 3), ((255, 255, 255), 1):
+            place = 40, round(height * len(frame))
+            cv2.putText(frame, "2024-05-17 14:32:08 CAM 1", place, 0, 0.5, colour, thickness)
+    return frames
+
+
+@pytest.mark.parametrize(
+    ("heights", "turns"), [([0.95], 0), ([0.52], 0), ([0.08, 0.85, 0.93], 0), ([0.95], 1)]
+)
+def test_sharp_text_does_not_hide_that_footage_was_upscaled(heights, turns, tmp_path):
+    frames = lettered(enlarged(pan(8, (160, 192)), 2), *heights)
+    chosen = chosen_of(tmp_path, np.rot90(frames, turns, (1, 2)))
+    assert max(sides(chosen)) <= 208 if chosen.excerpts else "soft" in chosen.dropped
+
+
+def test_sharp_footage_keeps_its_size_under_text(tmp_path):
+    assert sides(chosen_of(tmp_path, lettered(pan(8), 0.95))) == {256}
 
 
 @pytest.mark.parametrize(
@@ -135,6 +160,13 @@ def test_no_excerpt_spans_a_gap_in_time_or_lost_frames(tmp_path):
     for chosen in paused, skipping:
         first, second = (each.frame for each in chosen.excerpts)
         assert first + 7 <= 10 <= second
+
+
+def test_frames_that_a_change_of_rate_has_dropped_are_noticed(tmp_path):
+    converted = np.delete(pan(30, step=3), np.s_[2::5], axis=0)  # from 30 to 24 per second
+    chosen = chosen_of(tmp_path, converted)
+    assert not chosen.excerpts and "unevenly spaced" in chosen.why_none()
+    assert len(chosen_of(tmp_path, converted, max_jitter=1).excerpts) == 3
 
 
 def test_a_still_image_is_frozen_while_a_caption_fades_on_it(tmp_path):

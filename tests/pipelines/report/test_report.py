@@ -185,7 +185,8 @@ def test_methods_of_every_kind_are_shown_where_they_are_tested(tmp_path: Path) -
         "later": ["not run", "not run"],
     }
     assert (
-        rows["seem"].tag == "profile small; masks by felzenszwalb, not by SAM; other budget: steps"
+        rows["seem"].tag
+        == "profile small; masks by felzenszwalb, not by SAM; other budget: steps, samples after"
     )
     _, text = fabricated.page(chosen, root, tmp_path / "out")
     for said in (

@@ -200,3 +200,23 @@ def test_the_shipped_studies_pass(tmp_path: Path, study: str) -> None:
             for pair in experiment.pairs:
                 samples.check(loaded, *pair, profile.training)
             frozen_parts.check(loaded, name, network, profile.training)
+
+
+RDG = {"method": "rdg_s", "profile": "compared", "prior": "motion"}
+
+
+@pytest.mark.parametrize(
+    ("keys", "training", "advice"),
+    [
+        (RDG, {"reverse": True}, "leave `reverse` out"),
+        (RDG, {"intervals": [1, 2]}, "leave `intervals` out"),
+        (RDG, {"mirror": True}, "set `mirror` to false"),
+        ({"method": "edvr_m", "profile": "compared"}, {"mirror": True}, "set `mirror` to false"),
+    ],
+)
+def test_an_order_of_frames_that_the_network_cannot_take(
+    check: Check, keys: dict[str, str], training: dict[str, object], advice: str
+) -> None:
+    with pytest.raises(VSRError, match=f"^params.yaml: experiments.one: .*{advice}"):
+        check(**keys, training=training)
+    check(**keys)

@@ -328,7 +328,7 @@ def load(path: Path | None = None) -> Params:
     if tree.get("comparisons"):
         tree["tests"] = _with_empty_defaults(tree.get("tests", {}))
     params = _validate(tree, path)
-    _check_integers({key: value for key, value in tree.items() if key not in FILES}, path.name)
+    _check_integers(params.model_dump(exclude=set(FILES)), path.name)
     expanded = Expanded(tree)
     if params.comparisons:
         expanded = Expanded.of(tree, expansion.expand(params, path.parent))
@@ -356,7 +356,7 @@ def _check_integers(value: object, file: str, keys: tuple[str, ...] = ()) -> Non
     """
     if isinstance(value, int) and not -(2**63) <= value < 2**63:
         raise VSRError(f"{file}: {'.'.join(keys)!r} is {value}: set it to a smaller number.")
-    if isinstance(value, dict | list) and "options" not in keys:
+    if isinstance(value, dict | list | tuple) and "options" not in keys:
         for key, inner in value.items() if isinstance(value, dict) else enumerate(value):
             _check_integers(inner, file, (*keys, str(key)))
 

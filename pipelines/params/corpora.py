@@ -158,6 +158,10 @@ class OwnClips(WithSide):
     the corpus takes `excerpts`, which are always deinterlaced."""
 
 
+_ALL_EXCERPTS = 10**18
+"""Stands for any larger `per_video`, which means no limit too, but may not fit 64 bits."""
+
+
 class Excerpts(Strict):
     """Short clips to take from each video of a corpus, instead of the whole video.
 
@@ -168,7 +172,7 @@ class Excerpts(Strict):
 
     frames: Annotated[int, Field(ge=2)]
     """The number of frames in each excerpt."""
-    per_video: Annotated[int, Field(gt=0, le=10**18)]
+    per_video: Annotated[PositiveInt, AfterValidator(lambda count: min(count, _ALL_EXCERPTS))]
     """The most excerpts that one video gives. They are spread over its shots."""
     height: Annotated[int, Field(ge=32)] | None = optional()
     """Larger frames are downscaled to this height, or to this width if they are upright."""

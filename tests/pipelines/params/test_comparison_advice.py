@@ -152,18 +152,24 @@ def test_following_the_advice_ends_the_refusal(keys, words, edits, tmp_path):
 
 def test_following_the_advice_about_a_corpus_ends_the_refusal(tmp_path):
     mine = {"kind": "videos", "source": "videos", "split": "test"}
-    excerpts = {"frames": 7, "per_video": 10**20}
+    too_long, held_out = (
+        {"frames": 10**20, "per_video": 1},
+        {"hold_out": {"validation": 1, "test": 4}},
+    )
     for words, edit in (
         ("set its `split` to train", {}),
         ("add `hold_out: {validation: 1, test: 4}`", {"split": "train"}),
-        ("per_video' is 100000000000000000000", {"excerpts": excerpts}),
+        (
+            "frames' is 100000000000000000000: set it to a smaller",
+            {"excerpts": too_long} | held_out,
+        ),
     ):
         mine |= edit
         with pytest.raises(VSRError) as refusal:
             check(tmp_path, {"corpus": "mine"}, mine=mine)
         assert words in str(refusal.value)
-    mine |= {"hold_out": {"validation": 1, "test": 4}, "excerpts": excerpts | {"per_video": 10**9}}
-    check(tmp_path, {"corpus": "mine"}, mine=mine)
+    mine["excerpts"] = {"frames": 7, "per_video": 10**20}  # it stands for no limit
+    assert check(tmp_path, {"corpus": "mine"}, mine=mine).corpora["mine"].excerpts.per_video < 2**61
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.support import layout
 from pipelines.support.disk import atomic
 
-_NOTES = Path(".vsr", "unsound")
+NOTES = Path(".vsr", "unsound")
 
 
 def note(root: Path, stage: str, faults: Mapping[str, str]) -> None:
@@ -26,7 +26,7 @@ def note(root: Path, stage: str, faults: Mapping[str, str]) -> None:
 
 def describe(root: Path, stages: Collection[str]) -> list[str]:
     """The lines that name the unsound excerpts which these stages will replace; one per reason."""
-    if not (root / _NOTES).is_dir():
+    if not (root / NOTES).is_dir():
         return []
     entries, ingest = lockfile.read(root), kind_writing(layout.HR).name
     lines = []
@@ -44,4 +44,4 @@ def describe(root: Path, stages: Collection[str]) -> list[str]:
 
 def _file(root: Path, entry: lockfile.Entry) -> Path:
     """A note is named after the hash of its store, so it is void once the store is another."""
-    return root / _NOTES / f"{Run.from_entry(entry).output(layout.HR)}.json"
+    return root / NOTES / f"{Run.from_entry(entry).output(layout.HR)}.json"

@@ -160,6 +160,12 @@ def awaits_recording(root: Path, run_key: str) -> bool:
     return receipt is not None and not _is_recorded(root, receipt)
 
 
+def ended_with(work: Path) -> dict[str, str] | None:
+    """The MD5 of each output of the run of a work folder, by path; None if it has not ended."""
+    receipt = _read_receipt(work)
+    return receipt.outs if receipt else None
+
+
 def _ended(root: Path, stage: str | None = None) -> Iterator[tuple[Path, _Receipt]]:
     """Yield each work folder that has a receipt, with the receipt: all, or those of one `stage`."""
     for file in sorted((root / lineage.WORK).glob(f"*/{_RECEIPT}")):

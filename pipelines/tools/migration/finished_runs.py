@@ -40,6 +40,11 @@ def carry_over(root: Path, before: Entries) -> None:
     _relabel_states(root, stage_by_key, entries)
 
 
+def check_mlflow() -> None:
+    """Raise `VSRError` if MLflow does not answer, so that `carry_over` would fail."""
+    runs_in(stage_runs.METHODS)
+
+
 def _former_keys(root: Path, stage: str, run: Run) -> set[str]:
     keys = former_run_keys.of(stage, run)
     if kind_of(stage).unit is Unit.TRAINING:

@@ -78,6 +78,7 @@ class Plan:
         fingerprints: the MD5 of each fingerprint before the migration, keyed by path.
         former_digests: the digest of each source file in `files` as it was. A training that has
             recorded one of them is not outdated by the rewriting of that file.
+        release: the one that began the migration; None up to 0.11, and before it begins.
     """
 
     files: dict[str, str]
@@ -87,6 +88,7 @@ class Plan:
     changes: list[str]
     fingerprints: dict[str, str] = field(default_factory=dict)
     former_digests: list[str] = field(default_factory=list)
+    release: str | None = None
 
 
 def make(root: Path) -> Plan | None:

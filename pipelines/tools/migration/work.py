@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import product
@@ -19,6 +20,7 @@ from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage, lockfile, releases
 from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.reuse.workspace import FinishedWork
+from pipelines.runtime.storage import unrecorded
 from pipelines.support import layout
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
@@ -59,6 +61,7 @@ def carry_over(root: Path, before: Entries, plan: Plan) -> Iterator[str]:
     """
     loaded = params.load(root / "params.yaml")
     release = releases.of_lock(before)
+    _remove_finished(root, before)
     for folder, name in interrupted(root).items():
         try:
             stage = lineage.stage(name, root)
@@ -77,9 +80,20 @@ def carry_over(root: Path, before: Entries, plan: Plan) -> Iterator[str]:
                 run.tag({tracking.RUN_KEY: stage.run_key})
             finished_runs.relabel(root, folder, Run(stage.command, stage.params, stage.hashes, {}))
             folder.rename(stage.work)
-        resumes = folder == stage.work or not folder.exists()
-        fate = "will resume" if resumes else "had other params, data or code, and will start anew"
-        yield f"{name}: the interrupted training {fate}"
+        if folder == stage.work or not folder.exists():
+            yield f"{name}: the interrupted training will resume"
+        elif name in before:
+            yield f"{name}: an unfinished attempt beside the finished training cannot resume"
+        else:
+            yield f"{name}: the interrupted training had other params, data or code, and will start anew"
+
+
+def _remove_finished(root: Path, before: Entries) -> None:
+    """Delete the work folders of the runs that dvc.lock has recorded, which `dvc repro` left."""
+    for folder in (root / lineage.WORK).glob("*"):
+        entry = before.get(lineage.stage_of(folder) or "")
+        if entry and unrecorded.ended_with(folder) == hashes(entry, "outs"):
+            shutil.rmtree(folder)
 
 
 def _old_keys(stage: lineage.Stage, before: Entries, plan: Plan) -> Iterator[str]:

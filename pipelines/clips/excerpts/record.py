@@ -83,7 +83,7 @@ class Chosen(BaseModel):
         name, file: the video's name as a clip, and its path in the corpus.
         frames: the number of its frames.
         excerpts: its excerpts, in order.
-        inherited: the first frames of those that a release up to 0.10 chose. They come before
+        inherited: the first frames of those that an earlier release chose. They come before
             all others as long as they are sound, so that a workspace keeps its trainings.
         dropped: the frames that no excerpt may have. Repetitions are looked for only where an
             excerpt would have been, so `repeated` counts only those frames.

@@ -10,12 +10,16 @@ from pathlib import Path
 from pipelines.graph.run import STAGE_CODE
 from pipelines.runtime.dvc.lockfile import GRAPH, LOCK, Entries, Entry, by_path, read
 from pipelines.support import checkout
+from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 
 LINKS = re.compile(r"(stages|models)/sources/(\w+)")
 """Matches the folders of symlinks to source files that version 2 stages depended on."""
 
 CURRENT = checkout.RELEASE
+
+WRONG = digests.md5(b"a result that an earlier release got wrong")
+"""The hash with which `vsr migrate` replaces that of a stage's code, so that nothing reuses its run."""
 
 _WRITTEN_BY = re.compile(rb"stages\.preflight\.code --release (\d+\.\d+)")
 

@@ -27,6 +27,7 @@ from pipelines.graph.kind import Role, Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import Run, folder_of
 from pipelines.graph.stage_name import StageName
+from pipelines.runtime.dvc import releases
 from pipelines.runtime.reuse import clip_sources
 from pipelines.runtime.reuse.index import Index
 from pipelines.support import layout
@@ -204,6 +205,8 @@ class Today:
         run = self.run(stage)
         if run is None:
             return f"params.yaml has no {stage} any more"
+        if releases.WRONG in self.files.locked[stage].deps.values():
+            return "an earlier release got it wrong"
         if not self._is_unchanged(stage):
             # Its own settings and code come first: that is the reason that a user can act on.
             old = self._keys.of(self.files.locked[stage])

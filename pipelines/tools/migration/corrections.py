@@ -22,6 +22,7 @@ outdates these results, if they are older than the release in front:
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from pathlib import Path
 
@@ -31,8 +32,11 @@ from pipelines.params import Params
 from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.support.disk import digests
-from pipelines.tools.migration import wrong_results, wrong_trainings
+from pipelines.support.errors import VSRError
+from pipelines.tools.migration import unfair_results, wrong_results, wrong_trainings
 from pipelines.tools.migration.stored import Stored
+
+log = logging.getLogger(__name__)
 
 _FAULTS: tuple[tuple[str, Callable[[Stored], bool]], ...] = (
     ("0.9", wrong_trainings.had_rising_rate),
@@ -42,13 +46,16 @@ _FAULTS: tuple[tuple[str, Callable[[Stored], bool]], ...] = (
     ("0.10", wrong_results.counted_flat_frames),
     ("0.11", wrong_trainings.was_wrong_up_to_0_10),
     ("0.11", wrong_results.was_wrong_up_to_0_10),
+    ("0.12", unfair_results.selected_on_other_frames),
+    ("0.12", unfair_results.weighed_unused_clips),
+    ("0.12", unfair_results.missed_last_layer),
+    ("0.12", unfair_results.padded_priors_wrongly),
+    ("0.12", unfair_results.had_no_masks),
+    ("0.12", unfair_results.scored_one_kind_of_frame),
 )
 """The release that corrected each fault, and the function that recognises a result which has it."""
 
-_WRONG = digests.md5(b"a result that an earlier release got wrong")
-"""A fingerprint's hash that no workspace has. It changes the run's key too, so nothing reuses it."""
-
-_MARKS = {_WRONG, digests.md5(b"a learning rate that rose towards final_rate")}
+_MARKS = {releases.WRONG, digests.md5(b"a learning rate that rose towards final_rate")}
 """The migrations of 0.9 to 0.11 also wrote the second."""
 
 
@@ -69,11 +76,17 @@ def outdate(
 
 def is_wrong(stored: Stored, release: str | None) -> bool:
     """Whether what `release` has stored has a fault that a later release corrected."""
-    return any(has(stored) for corrected, has in _FAULTS if releases.precedes(release, corrected))
+    for corrected, has_fault in _FAULTS:
+        try:
+            if releases.precedes(release, corrected) and has_fault(stored):
+                return True
+        except VSRError as error:  # one damaged output must not strand the workspace
+            log.warning("%s cannot be checked for an earlier fault: %s", stored.name, error)
+    return False
 
 
 def mark(entry: Entry) -> None:
     """Outdate an entry of dvc.lock in place, so that no later run reuses its result."""
     for path, dependency in lockfile.by_path(entry, "deps").items():
         if path.startswith(STAGE_CODE):
-            dependency["md5"] = _WRONG
+            dependency["md5"] = releases.WRONG

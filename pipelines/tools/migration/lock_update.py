@@ -94,8 +94,8 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
         corpus_records.depend_on_splits(root, loaded)
         corpus_records.note_contents(root, loaded)
     corpus_records.note_sources(root)
-    if is_up_to_0_10:
-        unsound_excerpts.replace(root, loaded)
+    if releases.precedes(release, "0.12"):
+        unsound_excerpts.replace(root, loaded, release)
     with _repository(root) as repo:
         stages = _stages(repo)
         changed = _record_runs(root, repo, stages.keys() & entries.keys() - {*refreshed})

@@ -29,6 +29,11 @@ class Stored:
     entry: Entry
 
     @property
+    def name(self) -> str:
+        """The stage's name, as in `train@tiny`."""
+        return f"{self.stage.kind}@{self.stage.key}"
+
+    @property
     def output(self) -> Path:
         """Its first output, which need not be on the disk."""
         return self.root / next(iter(hashes(self.entry, "outs")), "")
@@ -36,5 +41,4 @@ class Stored:
     @cached_property
     def recipe(self) -> Schedule | None:
         """The recipe by which it was trained; None if the stage trains nothing."""
-        name = f"{self.stage.kind}@{self.stage.key}"
-        return schedules(self.loaded).get(name) if kind_of(name).schedules else None
+        return schedules(self.loaded).get(self.name) if kind_of(self.name).schedules else None

@@ -1,4 +1,4 @@
-"""Judges the excerpts that release 0.10 chose, and replaces only those of videos with an unsound one.
+"""Judges the excerpts of releases 0.10 and 0.11, and replaces only those of videos with an unsound one.
 
 The stage `split` would also add the excerpts that were overlooked then, and so retrain networks
 whose clips are all sound.
@@ -13,13 +13,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines.clips import readers
+from pipelines.clips.corpora.source_clips import SourceClip
 from pipelines.clips.excerpts import choice, splits
 from pipelines.clips.excerpts.record import REASONS, Chosen, Excerpt
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.graph.kinds.ingest import HR, INGEST
 from pipelines.graph.kinds.split import SPLIT
 from pipelines.params import Footage, Params
-from pipelines.runtime.dvc import lockfile
+from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.reuse import held_out, surveys, unsound, workspace
 from pipelines.support.errors import VSRError
 from pipelines.support.excerpt_names import clip_name, video_and_frame
@@ -32,10 +33,11 @@ _SAME_SIDE = 0.05
 _TOO_LARGE_FOR = {"sharpness": "soft", "noise": "noisy", "blockiness": "blocky"}
 
 
-def replace(root: Path, loaded: Params) -> None:
+def replace(root: Path, loaded: Params, release: str | None) -> None:
     """Correct the files in `splits/`, and note the unsound excerpts for the plan of the next run.
 
     This decodes each video once. A corpus whose footage is not on this machine stays as it is.
+    `release` has chosen the excerpts, see `releases.of_lock`.
 
     Raises:
         VSRError: the workers fail.
@@ -47,18 +49,22 @@ def replace(root: Path, loaded: Params) -> None:
         if not {SPLIT.stage(name), INGEST.stage(name)} <= today.files.locked.keys():
             continue
         try:
-            faults = _misread(root, name, corpus)
+            videos = readers.list_clips(corpus, root)
+            is_up_to_0_10 = releases.precedes(release, "0.11")
+            faults = _misread(root, name, corpus, videos) if is_up_to_0_10 else {}
         except VSRError:  # the footage is not here, or its stage says what is wrong
             continue
         if today.reason(SPLIT.stage(name)) is None:  # else that stage judges them
-            faults = _correct_record(root, name, corpus) | faults
+            faults = _correct_record(root, name, corpus, videos) | faults
         if faults:
             unsound.note(root, INGEST.stage(name), faults)
 
 
-def _misread(root: Path, name: str, corpus: Footage) -> dict[str, str]:
+def _misread(
+    root: Path, name: str, corpus: Footage, wholes: Sequence[SourceClip]
+) -> dict[str, str]:
     """The reason for each excerpt whose video is decoded to other frames today."""
-    reasons = misread_videos.reasons(readers.list_clips(corpus, root), corpus)
+    reasons = misread_videos.reasons(wholes, corpus)
     faults: dict[str, str] = {}
     for video in held_out.videos(root, name):
         if video.inherited and video.name in reasons:
@@ -68,15 +74,21 @@ def _misread(root: Path, name: str, corpus: Footage) -> dict[str, str]:
     return faults
 
 
-def _correct_record(root: Path, name: str, corpus: Footage) -> dict[str, str]:
+def _correct_record(
+    root: Path, name: str, corpus: Footage, wholes: Sequence[SourceClip]
+) -> dict[str, str]:
     """Choose again in the videos that have an unsound excerpt; return the reason for each such."""
     record = held_out.read_record(root, name)
-    if record is None or not any(map(_unjudged, record.videos)):
+    if record is None or not record.videos:
         return {}
     assert corpus.excerpts
     faults: dict[str, str] = {}
-    with surveys.of_corpus(root, name, corpus, readers.list_clips(corpus, root)) as surveyed:
-        chosen = choice.choose(surveyed, corpus.excerpts, record.videos, faults.__setitem__)
+    earlier = [
+        video.model_copy(update={"inherited": [excerpt.frame for excerpt in video.excerpts]})
+        for video in record.videos
+    ]
+    with surveys.of_corpus(root, name, corpus, wholes) as surveyed:
+        chosen = choice.choose(surveyed, corpus.excerpts, earlier, faults.__setitem__)
     faults |= _wrongly_converted(record.videos, chosen, _stored_conversions(root, name))
     faulty = {video_and_frame(clip)[0] for clip in faults}
     videos = [
@@ -97,11 +109,6 @@ def _correct_record(root: Path, name: str, corpus: Footage) -> dict[str, str]:
         with corpus_records.following_record(root, name, [SPLIT.stage(name)]):
             held_out.write_record(root, name, record)
     return faults
-
-
-def _unjudged(video: Chosen) -> list[Excerpt]:
-    """The excerpts of a video that are still as release 0.10 recorded them."""
-    return [excerpt for excerpt in video.excerpts if excerpt.treatment is None]
 
 
 def _hold_out(
@@ -128,7 +135,7 @@ def _wrongly_converted(
     faults = {}
     for old_video, new_video in zip(earlier, today, strict=True):
         at_frame = {excerpt.frame: excerpt for excerpt in new_video.excerpts}
-        for old in _unjudged(old_video):
+        for old in old_video.excerpts:
             clip = clip_name(old_video.name, old.frame)
             new = at_frame.get(old.frame)
             if new and (fault := _difference(old, new, conversions.get(clip))):
@@ -139,6 +146,8 @@ def _wrongly_converted(
 def _difference(old: Excerpt, new: Excerpt, conversions: str | None) -> str | None:
     """What today's treatment of an excerpt corrects, given the `conversions` that it had."""
     assert new.treatment
+    if old.treatment:  # release 0.11 took soft frames under sharp text for sharp ones
+        return "soft at its size" if new.treatment.side < old.treatment.side else None
     if new.treatment.picks:
         return REASONS["copy"]
     if new.treatment.too_large_for:

@@ -266,7 +266,7 @@ def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
     [
         (
             "clip = self.last = clip + getattr(self, 'last', clip).mean()",
-            "the code of restore changed",
+            "an earlier release got it wrong",
         ),
         ("self.last = clip", None),
     ],
@@ -434,7 +434,7 @@ def test_only_what_a_correction_changes_is_outdated(tmp_path):
     def outdated(recorded=recorded):
         entries = {name: copy.deepcopy(entry) | {"new": 1} for name, entry in recorded.items()}
         corrections.outdate(root, params.load(root / PARAMS), recorded, entries, "0.9")
-        return {name: each for name, each in entries.items() if corrections._WRONG in str(each)}
+        return {name: each for name, each in entries.items() if releases.WRONG in str(each)}
 
     def replace_store(path, frame_of):
         clips = {}

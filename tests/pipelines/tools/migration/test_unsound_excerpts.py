@@ -75,3 +75,12 @@ def test_an_excerpt_that_gets_other_frames_is_unsound(conversions, old, new, tre
     )
     earlier = Excerpt(frame=0, interlacing=old)
     assert unsound_excerpts._difference(earlier, today, conversions) == fault
+
+
+@pytest.mark.parametrize(("side", "fault"), [(128, "soft at its size"), (192, None), (256, None)])
+def test_an_excerpt_of_0_11_is_unsound_only_if_it_was_too_large(side, fault):
+    earlier, today = (
+        Excerpt(frame=0, treatment=Treatment(side=each, too_large_for="sharpness", measures={}))
+        for each in (192, side)
+    )
+    assert unsound_excerpts._difference(earlier, today, "") == fault

@@ -14,10 +14,10 @@ from torch import Tensor
 from models.bicubic import Bicubic
 from models.common.frozen import Frozen
 from models.common.interpolation import interpolate_along_flow, interpolate_frames
+from models.common.padded_priors import window_of
 from models.common.priors import FLOW_CHANNELS, check_prior
 from models.common.registry import Network, Options, create, exists, register, unknown_name
 from models.common.resampled_priors import at_double_rate, upscaled
-from models.common.window import neighbours
 
 INTERPOLATIONS = {"linear": 1, "cubic": 2, "flow": 1}
 """Number of future frames that an interpolated frame depends on, by method."""
@@ -126,9 +126,8 @@ class Cascade(Network):
             return restored
         frames = []
         for centre in range(clip.shape[1]):
-            window = neighbours(centre, self.restorer.window, clip.shape[1])
-            of_window = {name: prior[:, window] for name, prior in priors.items()}
-            frames.append(self.restorer(clip[:, window], **of_window))
+            window, of_window = window_of(clip, priors, centre, self.restorer.window)
+            frames.append(self.restorer(window, **of_window))
         return torch.stack(frames, dim=1)
 
 

@@ -32,6 +32,7 @@ from torch.nn import functional as F
 from models.common import foreign
 from models.common.foreign import attributes, guard
 from models.common.frozen import Frozen, Source
+from models.common.padded_priors import with_reflected_vectors
 from models.common.weights import Published
 
 Options = dict[str, Any]
@@ -504,7 +505,8 @@ def _call_padded(
     for key, value in inputs.items():
         if isinstance(value, Tensor):
             stride = strides.get(key, 1)
-            inputs[key] = pad_frames(value, below // stride, right // stride)
+            padded = pad_frames(value, below // stride, right // stride)
+            inputs[key] = with_reflected_vectors(key, padded, *value.shape[-2:])
     if size := inputs.get("size"):
         inputs["size"] = round(size[0] * taller), round(size[1] * wider)
     result = call(pad_frames(frames, below, right), *rest, **inputs)

@@ -71,6 +71,10 @@ def _about(job: Job) -> Restored:
             f"the network sees {' and '.join(record['priors'])}, and none were computed of "
             f"lr/{corpus}/{degradation}"
         )
+    if reason is None and "masks" in priors:
+        from pipelines.priors import kinds  # imports torch, which takes seconds
+
+        reason = None if kinds.has_masks(Store(priors["masks"]), clips) else kinds.NO_MASKS
     notes = list(record["notes"])
     if any_rate and reason is None:
         for time_factor in sorted(set(map(fit.time_factor, lr_clips))):
@@ -160,6 +164,7 @@ def restore_clips(job: Job, about: Restored, stage: Stage, work: Path, out: Path
         out=out,
         seconds_per_pixel=_seconds_per_pixel(record, checkpoint),
         runs_network=saved_network.has_weights(checkpoint.parent),
+        is_light=bool(adaptation) and _is_small(record, checkpoint, lr, about.split),
         folder="restored",
     )
     lengths = {}
@@ -193,6 +198,14 @@ def _seconds_per_pixel(record: saved_network.Record, checkpoint: Path) -> float 
     parameters = checkpoint.stat().st_size / 4  # four bytes each
     per_frame = placement.PARAMETER * parameters + placement.PIXEL * record["scale"] ** 2
     return float(record["time_scale"] * per_frame)
+
+
+def _is_small(record: saved_network.Record, checkpoint: Path, lr: Store, split: str) -> bool:
+    """Whether a network and its clips are so small that other stages may share their GPU."""
+    from pipelines.runtime import placement
+
+    has_few_parameters = not record.get("pretrained") and checkpoint.stat().st_size < 2 * 10**7
+    return has_few_parameters and placement.pixels(lr, lr.names(split)) < 5 * 10**6
 
 
 def _time_scale(record: saved_network.Record, lr: Clip, any_rate: bool) -> int:

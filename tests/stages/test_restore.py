@@ -6,12 +6,14 @@ import subprocess
 import sys
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from pipelines.clips import fit
+from pipelines.training import saved_network
 from stages import restore
 from tests.support import choices
-from tests.support.moving import black_store
+from tests.support.moving import black_store, store
 from tests.support.stage_stubs import job
 
 
@@ -23,6 +25,24 @@ def test_a_method_has_its_prior_only_where_that_can_exist(tmp_path: Path) -> Non
     masks = tmp_path / "data/priors/segments/lr/parallax/bi_x4"
     assert priors("seem_lite_segments", "bi_x4", "masks") == {"masks": masks}
     assert priors("rdg_lite", "rendered", "depth") and not priors("rdg_lite", "bi_x4", "depth")
+
+
+@pytest.mark.parametrize("count", [0, 1])
+def test_a_network_that_reads_masks_is_not_tested_without_any(
+    count: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for folder, frame in {
+        "hr/parallax": {"rgb": np.zeros((32, 32, 3), np.uint8)},
+        "lr/parallax/bi_x4": {"rgb": np.zeros((8, 8, 3), np.uint8)},
+        "priors/segments/lr/parallax/bi_x4": {"masks": np.ones((count, 8, 8), bool)},
+    }.items():
+        store(tmp_path / "data" / folder, {"clip": ("test", [frame] * 2)})
+    record = {"network": "seem_lite", "priors": ["masks"], "notes": [], "params": {}}
+    record |= {"scale": 4, "any_scale": False, "time_scale": 1, "trained_on": None, "run_key": ""}
+    monkeypatch.setattr(saved_network, "read", lambda folder: record)
+    cell = job("restore@seem_lite_segments-parallax-bi_x4", tmp_path, choices.systems())
+    about = restore._about(cell)
+    assert about.applicable if count else "no frame has a mask" in about.reason
 
 
 @pytest.mark.parametrize(
@@ -40,8 +60,8 @@ def test_networks_are_tested_at_their_scale(
     tmp_path: Path, scale: float | None, lr: tuple[int, int], reason: str | None
 ) -> None:
     hr, small, fewer = (
-        store.clip("clip")
-        for store in (
+        each.clip("clip")
+        for each in (
             black_store(tmp_path / "hr", 17, 25),
             black_store(tmp_path / "lr", *lr),
             black_store(tmp_path / "fewer", *lr, frames=1),

@@ -15,6 +15,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.blocks import full_precision
+from models.common.constants import numbers
 from models.common.near_base import OwnInitialisation
 from models.common.registry import Network, Options, register
 from models.common.warp import flow_warp
@@ -75,7 +76,7 @@ class SPyNet(Network, OwnInitialisation):
         if inner == (height, width):
             return flow
         flow = F.interpolate(flow, size=(height, width), mode="bilinear", align_corners=False)
-        return flow * flow.new_tensor([width / inner[1], height / inner[0]]).view(1, 2, 1, 1)
+        return flow * numbers([width / inner[1], height / inner[0]], flow).view(1, 2, 1, 1)
 
     def _pyramid(self, frames: Tensor, size: tuple[int, int]) -> list[Tensor]:
         """The normalised frames at all levels, coarsest first."""

@@ -291,18 +291,21 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         with torch.no_grad():
             latents = self._encode(vae, truth, lambda frames: frames, padding, torch.randn_like)
             hint = self._encode(vae, clip, enlarge, padding, torch.randn_like)
-        # Drawn on the host, which then looks them up without waiting for the device.
-        drawn = torch.randint(noise.LEVELS, (len(clip),), device="cpu")
-        dropped = torch.rand(len(clip), device="cpu") < WITHOUT_PROMPT
+        times = torch.randint(noise.LEVELS, (len(clip),), device=clip.device)
+        # The host chooses among captions, and would have to wait for a draw on the device.
+        dropped = (
+            torch.rand(len(clip), device="cpu" if self.captions else clip.device) < WITHOUT_PROMPT
+        )
         text = self._texts(dropped, hint)
-        times, added = drawn.to(clip.device), torch.randn_like(latents)
-        alpha, sigma = self.schedule.at(drawn, latents)
+        added = torch.randn_like(latents)
+        alpha, sigma = self.schedule.at(times, latents)
         noisy = alpha * latents + sigma * added
         predicted = self.predict(noisy, hint, times, text, self.recomputes).float()
         losses = {"velocity": F.mse_loss(predicted, alpha * added - sigma * latents)}
         if self.frequency != "none":
-            first = int(torch.randint(max(1, clip.shape[1] - GROUP + 1), (), device="cpu"))
-            group, level = slice(first, first + GROUP), times / (noise.LEVELS - 1)
+            first = torch.randint(max(1, clip.shape[1] - GROUP + 1), (), device=clip.device)
+            group = first + torch.arange(min(GROUP, clip.shape[1]), device=clip.device)
+            level = times / (noise.LEVELS - 1)
             with torch.set_grad_enabled(torch.is_grad_enabled() and self.frequency != "released"):
                 frames = vae.decode((alpha * noisy - sigma * predicted)[:, group])[
                     ..., :height, :width
@@ -347,11 +350,11 @@ class STAR(ControlledVideoUNet, Network, Prompted):
     def _texts(self, dropped: Tensor, like: Tensor) -> Tensor:
         """Embed the texts of a training's batch, its `captions` or else `prompt`.
 
-        Returns (N, tokens, size). The clips that are `dropped`, (N,) bool on the CPU, get the empty
+        Returns (N, tokens, size). The clips that are `dropped`, (N,) bool, get the empty
         text.
         """
         if not self.captions:
-            return self._embed((self.prompt, ""), like)[dropped.long().to(like.device)]
+            return self._embed((self.prompt, ""), like)[dropped.long()]
         drops = dropped.tolist()
         texts = ["" if drop else text for text, drop in zip(self.captions, drops, strict=True)]
         # Every step has new texts, so the encoder stays in memory and its results do not.

@@ -78,7 +78,6 @@ class ShiftConv(nn.Module):
         for channel, shift in enumerate(shifts):
             self.channels.setdefault(shift, []).append(channel)
         self.largest = max(abs(pixels) for shift in shifts for pixels in shift)
-        self.order = [i for group in self.channels.values() for i in group]
 
     def forward(self, x: Tensor) -> Tensor:
         """(N, C, H, W) to (N, C, H, W)."""
@@ -91,7 +90,9 @@ class ShiftConv(nn.Module):
             ]
             for (down, right), channels in self.channels.items()
         ]
-        return F.conv2d(torch.cat(shifted, dim=1), self.weight[:, self.order], self.bias)
+        columns = [self.weight[:, channels[0] :: period] for channels in self.channels.values()]
+        weight = torch.cat(columns, dim=1)
+        return F.conv2d(torch.cat(shifted, dim=1), weight, self.bias)
 
 
 class CCM(nn.Module):

@@ -1,4 +1,4 @@
-"""Estimates flow only once for the frames that two consecutive passes over a clip share."""
+"""Estimates flow only once: for frames that two passes over a clip share, or ahead of a step."""
 
 from __future__ import annotations
 
@@ -28,6 +28,20 @@ def estimate_once(estimate: Estimator, clip: Tensor) -> Flows:
     """Return `estimate(clip)`. Inside `SharedFlow.around`, reuse the previous pass's flow."""
     sharing = _sharing.get()
     return estimate(clip) if sharing is None else sharing(estimate, clip)
+
+
+@contextmanager
+def estimated(clip: Tensor, flows: Flows) -> Iterator[None]:
+    """Make `estimate_once` return `flows` for this very tensor `clip` during the block."""
+
+    def known(estimate: Estimator, asked: Tensor) -> Flows:
+        return flows if asked is clip else estimate(asked)
+
+    before = _sharing.set(known)
+    try:
+        yield
+    finally:
+        _sharing.reset(before)
 
 
 class SharedFlow:

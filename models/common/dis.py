@@ -66,8 +66,9 @@ class DenseInverseSearch(nn.Module):
             empty = clip.new_empty(len(clip), clip.shape[1] - 1, 2, *clip.shape[-2:])
             return empty, empty
         height, width = clip.shape[-2:]
+        # All of it runs on the host, so that the flow is the same whatever the clip's device.
         grey = F.pad(
-            to_luma(clip.detach().float(), 255).squeeze(2),
+            to_luma(clip.detach().cpu().float(), 255).squeeze(2),
             (0, max(0, PATCH - width), 0, max(0, PATCH - height)),
             mode="replicate",
         )

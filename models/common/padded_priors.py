@@ -47,7 +47,9 @@ def window_of(
         order = [min(max(t, 0), frames - 1) for t in range(centre - half, centre + half + 1)]
     else:
         order = neighbours(centre, window, frames)
-    return clip[:, order], {name: repeated(name, prior, order) for name, prior in priors.items()}
+    return _frames_at(clip, order), {
+        name: repeated(name, prior, order) for name, prior in priors.items()
+    }
 
 
 def repeated(name: str, prior: Tensor, order: Sequence[int]) -> Tensor:
@@ -55,7 +57,7 @@ def repeated(name: str, prior: Tensor, order: Sequence[int]) -> Tensor:
 
     If the prior relates frames, each index must equal the one before it, or be one higher.
     """
-    selected = prior[:, list(order)]
+    selected = _frames_at(prior, order)
     for place, (before, after) in enumerate(pairwise(order)):
         if before == after:
             for channel in TO_NEXT.get(name, ()):
@@ -63,6 +65,11 @@ def repeated(name: str, prior: Tensor, order: Sequence[int]) -> Tensor:
             for channel in TO_PREVIOUS.get(name, ()):
                 selected[:, place + 1, channel] = 0
     return selected
+
+
+def _frames_at(clip: Tensor, order: Sequence[int]) -> Tensor:
+    """Return `clip[:, order]`, without the upload of an index."""
+    return torch.stack([clip[:, t] for t in order], dim=1)
 
 
 def with_reflected_vectors(name: str, padded: Tensor, height: int, width: int) -> Tensor:

@@ -12,12 +12,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
 import torch
 from torch import Tensor
+
+from models.common.constants import cached
 
 BLOCK = 8
 """Outputs per block when downsampling.
@@ -126,7 +127,7 @@ def _cubic(x: np.ndarray) -> np.ndarray:
     return np.where(x <= 1, inner, np.where(x <= 2, outer, 0.0))
 
 
-@lru_cache(maxsize=64)
+@cached(64)
 def _blocks(
     size: int, scale: float, outputs: int, dtype: torch.dtype, device: torch.device
 ) -> tuple[Block, ...]:

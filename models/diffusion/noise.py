@@ -14,14 +14,18 @@ from dataclasses import dataclass
 import torch
 from torch import Tensor
 
+from models.common.constants import cached
+
 LEVELS = 1000
 """Number of time steps in training, in order of increasing noise."""
 
 RESIDUAL = 0.1
 """The assumed standard deviation of the difference between the true latents and their condition."""
 
+_KEPT_VALUES = 2**24
 
-@dataclass(frozen=True)
+
+@dataclass(frozen=True, eq=False)
 class Schedule:
     """The noise level `sigma` and the remaining signal level `alpha` at every time step.
 
@@ -41,8 +45,14 @@ class Schedule:
         """
         shape = (-1, *(1,) * (like.dim() - 1))
         # The times stay on their device, as they have no values while operations are counted.
-        alpha, sigma = (part.to(like)[times].view(shape) for part in (self.alpha, self.sigma))
-        return alpha, sigma
+        alpha, sigma = _levels(self, like.dtype, like.device)[:, times]
+        return alpha.view(shape), sigma.view(shape)
+
+
+@cached(8)
+def _levels(schedule: Schedule, dtype: torch.dtype, device: torch.device) -> Tensor:
+    """`alpha` and `sigma` as (2, LEVELS)."""
+    return torch.stack([schedule.alpha, schedule.sigma]).to(device, dtype)
 
 
 def scaled_linear(first: float = 0.00085, last: float = 0.012) -> Schedule:
@@ -139,6 +149,28 @@ def draw(shape: tuple[int, ...], like: Tensor, generator: torch.Generator) -> Te
     if like.device.type == "meta":
         return like.new_empty(shape)
     return torch.randn(shape, generator=generator).to(like)
+
+
+def draws(count: int, shape: tuple[int, ...], like: Tensor, seed: int) -> Iterator[Tensor]:
+    """Yield `count` results of `draw` from a generator with this seed. Do not modify them.
+
+    A training needs the same ones in every step, so they stay on a GPU if they are small.
+    """
+    if like.is_cpu or count * math.prod(shape) > _KEPT_VALUES:
+        generator = torch.Generator().manual_seed(seed)
+        return (draw(shape, like, generator) for _ in range(count))
+    return iter(_kept_draws(count, shape, seed, like.dtype, like.device))
+
+
+@cached(2)
+def _kept_draws(
+    count: int, shape: tuple[int, ...], seed: int, dtype: torch.dtype, device: torch.device
+) -> list[Tensor]:
+    like, generator = (
+        torch.empty(0, dtype=dtype, device=device),
+        torch.Generator().manual_seed(seed),
+    )
+    return [draw(shape, like, generator) for _ in range(count)]
 
 
 class SecondOrder:

@@ -20,6 +20,7 @@ from torch.utils.checkpoint import checkpoint
 
 from models.backbones.any_scale import Head, Size
 from models.common.blocks import LeakyConv2d, full_precision, leaky_relu
+from models.common.constants import numbers
 from models.common.registry import check_booleans, check_positive, unknown_name
 from models.common.resize import imresize_to
 from models.common.warp import flow_warp
@@ -262,7 +263,7 @@ class DCGU(Head):
     def _plan(self, height: int, width: int, size: Size) -> Plan:
         weight = self.conv_last.weight
         split = size[0] * size[1] > CHUNK  # small outputs are faster in one group
-        plan = make_plan(height, width, size, split, weight)
+        plan = make_plan(height, width, (size[0], size[1]), split, weight.dtype, weight.device)
         phases = len(plan.rows.offsets) * len(plan.columns.offsets)
         if phases * self.filters.last.out_features > FILTER_TABLE:
             return plan
@@ -340,7 +341,7 @@ class DCGU(Head):
         current, current_hidden = imresize_to(F.conv2d(features, weight, bias), size).split(
             [channels, EMBEDDING], dim=1
         )
-        factors = flow.new_tensor([size[1] / flow.shape[3], size[0] / flow.shape[2]])[:, None, None]
+        factors = numbers([size[1] / flow.shape[3], size[0] / flow.shape[2]], flow)[:, None, None]
         flow = F.interpolate(flow, size=size, mode="bilinear", align_corners=False) * factors
         previous, previous_hidden = flow_warp(state, flow).split([channels, EMBEDDING], dim=1)
         confidence = second(leaky_relu(current_hidden + previous_hidden)).sigmoid()

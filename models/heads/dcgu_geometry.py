@@ -9,6 +9,7 @@ import torch
 from torch import Tensor
 
 from models.backbones.any_scale import Size
+from models.common.constants import cached
 from models.heads.coordinates import Axis, axis
 from models.heads.patches import (
     AxisGroup,
@@ -36,8 +37,11 @@ class Plan(NamedTuple):
     """
 
 
-def make_plan(height: int, width: int, size: Size, split: bool, like: Tensor) -> Plan:
-    """Plan the upsampling of LR frames to `size`, without filters, on the device of `like`.
+@cached(2)
+def make_plan(
+    height: int, width: int, size: Size, split: bool, dtype: torch.dtype, device: torch.device
+) -> Plan:
+    """Plan the upsampling of LR frames to `size`, without filters.
 
     With `split`, LR pixels are grouped by their number of HR pixels; see `group_axis`.
     """
@@ -46,7 +50,6 @@ def make_plan(height: int, width: int, size: Size, split: bool, like: Tensor) ->
         group_axis(rows, split),
         group_axis(columns, split),
     )
-    device = like.device
     pixel_groups = [
         [group_pixels(x, y, width, size[1], len(columns.offsets)) for y in column_groups]
         for x in row_groups
@@ -54,6 +57,7 @@ def make_plan(height: int, width: int, size: Size, split: bool, like: Tensor) ->
     pixel_groups = [
         [PixelGroup(*(part.to(device) for part in group)) for group in row] for row in pixel_groups
     ]
+    like = torch.empty(0, dtype=dtype, device=device)
     rows, columns = rows.to(like), columns.to(like)
     scale = math.sqrt(size[0] * size[1] / (height * width))
     order = row_order.to(device), column_order.to(device)

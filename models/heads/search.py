@@ -8,11 +8,12 @@ Angular Distance", NIPS 2015, Sec. 3.
 from __future__ import annotations
 
 import math
-from functools import lru_cache
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
+
+from models.common.constants import cached
 
 EMBEDDING = 16
 """Channels of the embeddings by which patches and pixels are compared."""
@@ -149,14 +150,14 @@ def lsh(vectors: Tensor, count: int | None = None) -> Tensor:
     Returns:
         (N, M) int64.
     """
-    directions = _directions(vectors.shape[2], count or min(-(-vectors.shape[1] // CHUNK), HASHES))
-    projected = vectors @ directions.to(vectors)
+    count = count or min(-(-vectors.shape[1] // CHUNK), HASHES)
+    projected = vectors @ _directions(vectors.shape[2], count, vectors.dtype, vectors.device)
     return torch.cat([projected, -projected], dim=-1).argmax(dim=-1)
 
 
-@lru_cache(maxsize=16)
-@torch.inference_mode(False)
-def _directions(size: int, count: int) -> Tensor:
+@cached(16)
+def _directions(size: int, count: int, dtype: torch.dtype, device: torch.device) -> Tensor:
     """Return (size, count) standard normal numbers, drawn on the CPU to be the same everywhere."""
     generator = torch.Generator("cpu").manual_seed(SEED)
-    return torch.randn(size, count, generator=generator, dtype=torch.float64, device="cpu")
+    drawn = torch.randn(size, count, generator=generator, dtype=torch.float64, device="cpu")
+    return drawn.to(device, dtype)

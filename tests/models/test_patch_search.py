@@ -23,7 +23,12 @@ torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 def plain_hashed_search(patches: np.ndarray, layer: PatchSearch) -> list[int]:
     """Sort by hashes, split into chunks, of which the last has full size, and compare within each."""
     vectors = patches.reshape(len(patches), -1)
-    along = vectors @ search._directions(vectors.shape[1], min(-(-len(patches) // 64), 32)).numpy()
+    along = (
+        vectors
+        @ search._directions(
+            vectors.shape[1], min(-(-len(patches) // 64), 32), torch.float64, "cpu"
+        ).numpy()
+    )
     hashes = [
         int(np.argmax([*row, *-row]))
         for row in along / np.linalg.norm(vectors, axis=1, keepdims=True)

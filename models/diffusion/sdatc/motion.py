@@ -6,6 +6,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from models.common.constants import numbers
 from models.common.warp import flow_warp
 
 
@@ -17,7 +18,7 @@ def resize_flow(flow: Tensor, size: tuple[int, int]) -> Tensor:
     resized = F.interpolate(
         flow.flatten(0, 1), size=size, mode="bilinear", align_corners=False
     ).unflatten(0, flow.shape[:2])
-    ratio = resized.new_tensor([size[1] / width, size[0] / height]).repeat(2)
+    ratio = numbers([size[1] / width, size[0] / height], resized).repeat(2)
     return resized * ratio.view(4, 1, 1)
 
 

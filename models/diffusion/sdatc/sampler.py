@@ -30,9 +30,9 @@ class GuidedSampler:
         Flow in LR pixels guides the sampling (Eq. 13).
         """
         _, frames, *shape = condition.shape
-        generator = torch.Generator().manual_seed(self.seed)
         # All clips of a batch get the same noise, so that the result does not depend on the batch.
-        latents = noise.draw((1, frames, *shape), condition, generator).expand_as(condition)
+        draws = noise.draws(self.steps, (1, frames, *shape), condition, self.seed)
+        latents = next(draws).expand_as(condition)
         motion_error = (
             MotionError(resize_flow(flow, (shape[-2], shape[-1])))
             if self.guidance and frames > 1
@@ -56,9 +56,7 @@ class GuidedSampler:
             mean, variance = noise.posterior(self.schedule, time, following, latents, clean)
             latents = mean
             if following is not None:
-                latents = latents + variance**0.5 * noise.draw(
-                    (1, frames, *shape), condition, generator
-                )
+                latents = latents + variance**0.5 * next(draws)
             if motion_error is not None and variance:
                 latents = latents - self.guidance * variance * motion_error.gradient(latents)
         return latents

@@ -16,7 +16,7 @@ class _ShiftConv(ShiftConv):
         if (
             inferring(x, self.weight)
             and x.stride(1) == 1
-            and x.shape[1] == len(self.order) <= pointwise.MAX_CHANNELS
+            and x.shape[1] == self.weight.shape[1] <= pointwise.MAX_CHANNELS
         ):
             return pointwise.convolve([moving.shift(x, self.channels)], self.weight, self.bias)
         return super().forward(x)

@@ -24,7 +24,11 @@ from pipelines.support import settings
 from pipelines.support.console import status
 from pipelines.support.console.notes import Note, show
 from pipelines.support.disk import files
-from pipelines.training import failures, saved_network
+from pipelines.training import (
+    failures,
+    loop,  # noqa: F401  the workers run it, so the stage's fingerprint must have it
+    saved_network,
+)
 from pipelines.training.monitoring import Points
 from pipelines.training.optimisation import own_schedule, schedules
 from pipelines.training.optimisation.selection import describe
@@ -98,9 +102,11 @@ def train(
             weights = load_file(files.local(file))
             outcome = earlier.record.get("kept")
             failed = earlier.record.get("failures", [])
+            steps_ran = earlier.record.get("steps_ran")
         else:
             state = load(file)
             weights = final_weights(state)
+            steps_ran = state.get("steps_ran")
             outcome = state.get("selection", {}).get("outcome")
             # The few steps of a trial show nothing, and an earlier release's state has no evidence.
             evidence = None if is_trial else state.get("evidence")
@@ -114,6 +120,8 @@ def train(
         keep_best = getattr(schedule, "keep", None) == "best"
         steps = outcome["steps"] if outcome else schedule.iterations
         notes = [f"warning: {failure}" for failure in failed]
+        if steps_ran:
+            record["steps_ran"] = steps_ran
         if failed:
             record["failures"] = failed
         if outcome:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
+from typing import Any
 
+import torch
 from torch import nn
 
 from models.backbones.any_scale import Head
@@ -23,10 +26,53 @@ def compile_parts(network: nn.Module) -> None:
     Submodules that are already compiled are left as they are. Call the network within
     `compiler_errors`.
     """
-    for module in _parts(network):
+    for module in parts(network):
         if not private_torch.KNOWN or module._compiled_call_impl is None:
             # All frames have the same size, and code for fixed shapes is faster.
             module.compile(dynamic=False, recompile_limit=RECOMPILE_LIMIT)
+
+
+@contextmanager
+def compiled_parts(network: nn.Module) -> Iterator[None]:
+    """Like `compile_parts`, but only during the block, and only in training mode.
+
+    A validation has other shapes, and is too short to pay for compiling them.
+    """
+    forwards: dict[nn.Module, Callable[..., Any]] = {}
+    for part in parts(network):
+        compiled = torch.compile(part.forward, dynamic=False)
+        forwards[part] = partial(_compiled_in_training, compiled, part.forward, part)
+    with with_forwards(forwards):
+        yield
+
+
+@contextmanager
+def with_forwards(forwards: Mapping[nn.Module, Callable[..., Any]]) -> Iterator[None]:
+    """Replace the `forward` of each module during the block."""
+    before = {module: vars(module).get("forward") for module in forwards}
+    for module, forward in forwards.items():
+        vars(module)["forward"] = forward
+    try:
+        yield
+    finally:
+        for module, own in before.items():
+            del vars(module)["forward"]
+            if own:
+                vars(module)["forward"] = own
+
+
+def _compiled_in_training(
+    compiled: Callable[..., Any],
+    plain: Callable[..., Any],
+    part: nn.Module,
+    /,
+    *inputs: Any,
+    **named: Any,
+) -> Any:
+    if not part.training:
+        return plain(*inputs, **named)
+    with torch._dynamo.config.patch(recompile_limit=RECOMPILE_LIMIT):
+        return compiled(*inputs, **named)
 
 
 @contextmanager
@@ -57,7 +103,7 @@ def _is_compiler_error(error: Exception) -> bool:
     return isinstance(error, getattr(compiler, "TorchDynamoException", ()))
 
 
-def _parts(module: nn.Module) -> Iterator[nn.Module]:
+def parts(module: nn.Module) -> Iterator[nn.Module]:
     """Yield the largest callable submodules that contain further layers.
 
     Any-scale heads are skipped: their loops over parts of a frame would be unrolled and take
@@ -67,6 +113,6 @@ def _parts(module: nn.Module) -> Iterator[nn.Module]:
         if isinstance(child, Head):
             continue
         if isinstance(child, (nn.ModuleDict, nn.ModuleList)):
-            yield from _parts(child)
+            yield from parts(child)
         elif any(True for _ in child.children()):
             yield child

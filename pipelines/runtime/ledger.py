@@ -76,8 +76,10 @@ class Stopwatch:
         self._steps: list[float] = []
         self._validation = 0.0
 
-    def step(self) -> None:
-        self._steps = [*self._steps[-8:], self._lap()]
+    def step(self, seconds: float | None = None) -> None:
+        """Note the end of a step. A GPU's steps are reported later, with their `seconds`."""
+        lap = self._lap()
+        self._steps = [*self._steps[-8:], seconds or lap]
 
     def validation(self) -> None:
         self._validation = self._lap()

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
+from contextlib import nullcontext
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, distributed, nn
@@ -14,11 +15,14 @@ from models.common.registry import is_foreign, takes_shortcuts
 from models.diffusion.prompted import Prompted
 from models.native.convolution import use_native
 from pipelines.networks import duplicate, set_layout
-from pipelines.params import Learning, Schedule
+from pipelines.params import Learning, Schedule, Training
 from pipelines.params.optimisation import OwnOptimiser
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.uploads import gpu_module
 from pipelines.training import ranks
 from pipelines.training.monitoring import Metrics
+from pipelines.training.optimisation import readings
+from pipelines.training.optimisation.guard import Guard
 from pipelines.training.optimisation.optimisers import Group, Optimisation, parameters_in
 from pipelines.training.optimisation.own_optimiser import OwnOptimisation
 
@@ -50,15 +54,19 @@ def _real_parameters(network: nn.Module) -> list[Tensor]:
     return [each for each in network.parameters() if each.is_floating_point() or each.is_complex()]
 
 
-class NotFinite(VSRError):
-    """A loss or its gradient is not finite. `terms` names the loss terms that are not."""
+class Backward(NamedTuple):
+    """The result of backpropagating one micro-batch.
 
-    def __init__(self, facts: str, terms: list[str]) -> None:
-        super().__init__(facts, terms)  # an exception is pickled by its arguments
-        self.facts, self.terms = facts, terms
+    Attributes:
+        terms: those of the loss, by name.
+        gradients: one for each of a learner's parameters; None if the pass did not reach it.
+        offset: the largest mean offset of the network's deformable convolutions with unbounded
+            offsets, in pixels; None if it has none.
+    """
 
-    def __str__(self) -> str:
-        return f"{self.facts}: lower `rate`."
+    terms: dict[str, Tensor]
+    gradients: list[Tensor | None]
+    offset: Tensor | None
 
 
 class Learner:
@@ -70,6 +78,10 @@ class Learner:
         learning: optimiser, learning rate, gradient clipping and moving average.
         groups: its parameters, each in one group; by default all in one. Parameters in no group are
             never updated.
+
+    Attributes:
+        takes_channels_last, takes_compilation: after `begin`, whether `set_layout` and
+            `torch.compile` may be tried on the network.
     """
 
     def __init__(
@@ -102,8 +114,14 @@ class Learner:
         self._average = None
         if self.learning.ema is not None or optimisation.has_evaluation_weights:
             self._average = duplicate(self.network).requires_grad_(False)
-        can_be_native = device.type == "cpu" and optimisation.takes_channels_last
-        self._is_native = can_be_native and takes_shortcuts(self.network)
+        allows_layout = optimisation.takes_channels_last and takes_shortcuts(self.network)
+        self._is_native = allows_layout and device.type == "cpu"
+        # The state of a sharded or a user's optimiser cannot follow a later change of the layout.
+        self.takes_channels_last = allows_layout and not (sharded or is_own)
+        is_compiled = isinstance(schedule, Training) and schedule.compile
+        self.takes_compilation = takes_shortcuts(self.network) and not is_compiled
+        # A user's optimiser may fail on a gradient that is not finite, so the host checks first.
+        self._guard = None if is_own or gpu_module(device) is None else Guard()
         for network in {self.network, self.final}:
             self._speed_up(network)
         # Only the buffers in the state dict are copied to the moving average. The others are
@@ -113,6 +131,13 @@ class Learner:
         self._optimiser = optimisation.optimiser
         self._scaler = torch.amp.GradScaler(device.type, enabled=schedule.precision == "float16")
         self._accumulated: list[tuple[float, dict[str, Tensor]]] = []
+        self._offset: Tensor | None = None
+
+    def set_layout(self, layout: torch.memory_format) -> None:
+        """Convert the network, its moving average and the optimiser's state to a memory format."""
+        for network in {self.network, self.final}:
+            set_layout(network, layout)
+        self._optimisation.follow_layout()
 
     @property
     def final(self) -> nn.Module:
@@ -169,66 +194,90 @@ class Learner:
         """Exclude the network from gradients while another learner's loss uses it."""
         self.network.requires_grad_(False)
 
-    def accumulate(self, terms: dict[str, Tensor], weight: float) -> None:
-        """Backpropagate one micro-batch, adding to the gradients of the next `update`.
+    def clear_gradients(self) -> None:
+        """Forget the gradients of the last step. Call it before a step's first `accumulate`."""
+        self._optimiser.zero_grad()
 
-        The loss is the sum of `terms`, times `weight`.
-        """
-        if not self._accumulated:
-            self._optimiser.zero_grad()
-        self._scaler.scale(_total(terms) * weight).backward()
-        self._accumulated.append((weight, {name: term.detach() for name, term in terms.items()}))
+    def backward(self, terms: dict[str, Tensor], weight: float) -> Backward:
+        """Backpropagate the sum of `terms`, times `weight`. The parameters' `grad` stay as they are."""
+        earlier = self._swap_gradients([None] * len(self._parameters))
+        try:
+            self._scaler.scale(_total(terms) * weight).backward()
+        finally:
+            gradients = self._swap_gradients(earlier)
+        offsets = [conv.mean_offset for conv in self._deform_convs if conv.mean_offset is not None]
+        offset = torch.stack(offsets).max() if offsets else None
+        return Backward({name: term.detach() for name, term in terms.items()}, gradients, offset)
 
-    def update(
-        self,
-        terms: dict[str, Tensor],
-        step: int,
-        weight: float = 1.0,
-        average: bool = False,
-        share: float = 1.0,
-    ) -> Metrics:
-        """Backpropagate a step's last micro-batch, then take one optimiser step.
+    def _swap_gradients(self, gradients: list[Tensor | None]) -> list[Tensor | None]:
+        """Give the parameters these gradients, and return their former ones."""
+        former = [parameter.grad for parameter in self._parameters]
+        for parameter, gradient in zip(self._parameters, gradients, strict=True):
+            parameter.grad = gradient
+        return former
 
-        The loss is the sum of `terms`, times `weight`. Its gradient is added to those accumulated
-        since the previous update. With `average`, the ranks then exchange their gradients.
-        `share` is this rank's part of the batch. If it is below 1, all ranks must call this.
+    def accumulate(self, backward: Backward, weight: float) -> None:
+        """Add a micro-batch's gradients to those of the next `step`. `weight` is that of its loss."""
+        for parameter, gradient in zip(self._parameters, backward.gradients, strict=True):
+            if parameter.grad is None:
+                parameter.grad = gradient
+            elif gradient is not None:
+                parameter.grad += gradient
+        self._accumulated.append((weight, backward.terms))
+        self._offset = backward.offset
+
+    def step(
+        self, step: int, hosts: distributed.ProcessGroup | None = None, share: float = 1.0
+    ) -> readings.Reading:
+        """Take one optimiser step with the accumulated gradients.
+
+        On a GPU, this does not wait for the device, unless the optimiser is a user's. An update
+        that is not finite then changes no weight, nor does any later one, and reading it raises.
+
+        Args:
+            hosts: the ranks' group on the CPU, if there are several. All must then call this.
+            share: this rank's part of the batch.
 
         Returns:
-            The `loss` and its terms if there are several, as means over the whole batch,
-            the learning `rate` and the norm of the `gradient`. For networks with deformable
-            convolutions of unbounded offsets also `offset`, the largest mean offset of one of them
-            in pixels.
+            The `loss` and its terms as means over the whole batch, the learning `rate`, the norm
+            of the `gradient`, and `Backward.offset` if there is one.
 
         Raises:
-            NotFinite: the loss or its gradient is not finite.
+            NotFinite: the loss or its gradient is not finite, if this has waited for them.
         """
-        self.accumulate(terms, weight)
-        if average:
-            ranks.average_gradients(self.network)
         terms = _weighted_means(self._accumulated)
         self._accumulated = []
-        if share < 1:
+        if hosts:
+            ranks.average_gradients(self._parameters, hosts)
             terms = _of_all_ranks(terms, share)
+            if self._offset is not None:
+                distributed.all_reduce(self._offset, distributed.ReduceOp.MAX)
         loss = _total(terms)
         rate = self._optimisation.set_rates(step)
         self._scaler.unscale_(self._optimiser)
         norm = nn.utils.clip_grad_norm_(
             self._parameters, self.learning.clip_gradients or float("inf")
         )
-        self._check(loss, terms, norm, step, rate)
-        self._optimisation.step(self._scaler, step)
+        failed = self._has_failed(loss, norm)
+        scalars = {"loss": loss, "gradient": norm}
+        scalars |= {f"loss/{name}": term for name, term in terms.items()}
+        if self._offset is not None:
+            scalars["offset"] = self._offset
+        reading = readings.Reading.of(self.name, step, rate, scalars, failed)
+        if self._guard is None:
+            next(readings.fetch([reading]))
+        trained = [parameter for parameter in self._parameters if parameter.grad is not None]
+        with self._guard.undoing_if(failed, trained) if self._guard else nullcontext():
+            self._optimisation.step(self._scaler, step)
         self._scaler.update()
         self._update_average(step)
-        metrics = {"loss": loss.item(), "rate": rate, "gradient": norm.item()}
-        if len(terms) > 1:
-            metrics |= {f"loss/{name}": term.item() for name, term in terms.items()}
-        offsets = [conv.mean_offset for conv in self._deform_convs if conv.mean_offset is not None]
-        if offsets:
-            largest = torch.stack(offsets).max()
-            if share < 1:
-                distributed.all_reduce(largest, distributed.ReduceOp.MAX)
-            metrics["offset"] = largest.item()
-        return metrics
+        return reading
+
+    def update(self, terms: dict[str, Tensor], step: int) -> Metrics:
+        """Take a `step` on the loss terms of one whole batch, and wait for its metrics."""
+        self.clear_gradients()
+        self.accumulate(self.backward(terms, 1.0), 1.0)
+        return next(readings.fetch([self.step(step)]))
 
     def state(self) -> dict[str, Any]:
         """Return the state dicts `network`, `average`, `optimiser` and `scaler`; None if unused.
@@ -274,23 +323,15 @@ class Learner:
         if self._scaler.is_enabled():
             self._scaler.load_state_dict(state["scaler"])
 
-    def _check(
-        self, loss: Tensor, terms: dict[str, Tensor], norm: Tensor, step: int, rate: float
-    ) -> None:
-        """Raise `NotFinite` if the loss or the `norm` of its gradient is not finite.
-
-        The loss's `terms`, the `step` and the learning `rate` are for the message.
-        """
+    def _has_failed(self, loss: Tensor, norm: Tensor) -> Tensor:
+        """Whether the loss or the `norm` of its gradient is not finite, as a scalar on the device."""
         # Both are the same on every rank, so all ranks stop together. The loss needs a check of its
-        # own: differences whose squares overflow give an infinite loss with a gradient of 0. With
-        # loss scaling an overflow is normal: the scaler skips the step and halves the scale.
-        if torch.isfinite(norm) and torch.isfinite(loss) or self._scaler.get_scale() > 1:
-            return
-        raise NotFinite(
-            f"the loss is {loss.item():g} and its gradient {norm.item():g} at step {step} with the "
-            f"rate {rate:g}",
-            [name for name, term in terms.items() if not term.isfinite()],
-        )
+        # own: differences whose squares overflow give an infinite loss with a gradient of 0.
+        failed = ~(loss.isfinite() & norm.isfinite())
+        if self._scaler.is_enabled():
+            # With loss scaling an overflow is normal: the scaler skips the step and halves the scale.
+            failed &= self._scaler.scale(torch.ones_like(loss)) <= 1
+        return failed
 
     @torch.no_grad()
     def _update_average(self, step: int) -> None:

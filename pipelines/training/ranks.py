@@ -1,40 +1,63 @@
-"""Keeps a user's network the same on all ranks, whatever it does in its passes.
+"""Keeps a network the same on all ranks, whatever it does in its passes.
 
-`DistributedDataParallel` exchanges gradients during the backward pass, and cannot combine unused
-parameters with reentrant checkpointing. These functions run between the passes instead.
+These functions run between the passes. `DistributedDataParallel` exchanges gradients during the
+backward pass instead, which fits neither a CUDA graph nor unused parameters with reentrant
+checkpointing. It would gain little: a recurrent network has no gradient until that pass ends.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 
 import torch
 from torch import Tensor, distributed, nn
 
+_BUCKET = 2**25
+"""Gradients are exchanged in copies of about so many values."""
 
-def average_gradients(network: nn.Module) -> None:
+
+def average_gradients(parameters: Sequence[Tensor], hosts: distributed.ProcessGroup) -> None:
     """Replace each parameter's gradient by its mean over the ranks. All ranks must call it.
 
     A rank that did not use a parameter counts with a gradient of zero. If no rank used it, its
-    gradient stays None.
+    gradient stays None. The ranks agree on that through `hosts`, their group on the CPU.
     """
-    parameters = [each for each in network.parameters() if each.requires_grad]
-    if not parameters:
-        return
-    users = torch.tensor(
-        [int(each.grad is not None) for each in parameters], device=parameters[0].device
-    )
-    distributed.all_reduce(users)
-    exchanges = []
+    users = torch.tensor([int(each.grad is not None) for each in parameters])
+    distributed.all_reduce(users, group=hosts)
+    gradients = []
     for parameter, count in zip(parameters, users.tolist(), strict=True):
         if count:
             if parameter.grad is None:
                 parameter.grad = torch.zeros_like(parameter)
-            share = parameter.grad.div_(distributed.get_world_size()).contiguous()
-            exchanges.append((parameter.grad, share, distributed.all_reduce(share, async_op=True)))
-    for gradient, mean, exchange in exchanges:
-        exchange.wait()
-        gradient.copy_(mean)
+            gradients.append(parameter.grad)
+    for bucket in _buckets(gradients):
+        flat = torch.cat([gradient.flatten() for gradient in bucket]).div_(hosts.size())
+        distributed.all_reduce(flat)
+        means = flat.split([gradient.numel() for gradient in bucket])
+        torch._foreach_copy_(bucket, [*map(Tensor.view_as, means, bucket, strict=True)])
+
+
+def _buckets(tensors: Iterable[Tensor]) -> Iterator[list[Tensor]]:
+    """Divide tensors into runs of one dtype and about `_BUCKET` values."""
+    bucket: list[Tensor] = []
+    size = 0
+    for tensor in tensors:
+        if bucket and (size >= _BUCKET or tensor.dtype != bucket[0].dtype):
+            yield bucket
+            bucket, size = [], 0
+        bucket.append(tensor)
+        size += tensor.numel()
+    if bucket:
+        yield bucket
+
+
+def largest(value: float, hosts: distributed.ProcessGroup | None) -> float:
+    """Return the largest `value` of all ranks. `hosts` is their group on the CPU; None for one."""
+    if hosts is None:
+        return value
+    values = torch.tensor(value, dtype=torch.float64)
+    distributed.all_reduce(values, distributed.ReduceOp.MAX, hosts)
+    return float(values)
 
 
 @torch.no_grad()
@@ -55,7 +78,7 @@ def saved_buffers(network: nn.Module) -> list[Tensor]:
 
 def mean(parts: Iterable[Tensor]) -> Tensor:
     """Return the mean over all elements of the tensors of all ranks. All ranks must call it."""
-    sums = [torch.stack([part.sum(), part.new_tensor(part.numel())]) for part in parts]
+    sums = [torch.stack([part.sum(), part.new_full((), part.numel())]) for part in parts]
     totals = torch.stack(sums).sum(0)
     if distributed.is_available() and distributed.is_initialized():
         distributed.all_reduce(totals)

@@ -25,6 +25,7 @@ from pipelines.restoring.compilation import compile_parts
 from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
+from pipelines.training.batches import host_flow
 from pipelines.training.batches.batch import CPU, Batch
 from pipelines.training.batches.captions import Captions
 from pipelines.training.batches.dropped_frames import DroppedFrames, fed_frames, frames_to_feed
@@ -32,7 +33,6 @@ from pipelines.training.batches.latents import LATENTS
 from pipelines.training.batches.pair_checks import check_order
 from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
-from pipelines.training.loop import AUTOCAST
 from pipelines.training.monitoring import Images, Metrics
 from pipelines.training.objectives import objective
 from pipelines.training.objectives.adversarial import Adversary
@@ -40,6 +40,7 @@ from pipelines.training.objectives.objective import RESTORED, float_outputs
 from pipelines.training.objectives.own_loss import OwnLossFunction
 from pipelines.training.optimisation import groups
 from pipelines.training.recompute import recompute
+from pipelines.training.steps.passes import AUTOCAST
 
 DISCRIMINATOR = "discriminator"
 
@@ -98,11 +99,20 @@ class Restoration:
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
         step += self.training.samples_after or 0
-        if self.captions is None or self.clip_of is None:
-            return self.source.batch(step, indices, device)
         samples = list(indices)
-        clips = [self.clip_of(step, index) for index in samples]
-        return self.source.batch(step, samples, device) | self.captions.numbers(clips)
+        make = partial(self.source.batch, step, samples)
+        batch = (
+            make(device) if self.training.meta else host_flow.with_flow(self.network, make, device)
+        )
+        if self.captions is None or self.clip_of is None:
+            return batch
+        return batch | self.captions.numbers([self.clip_of(step, index) for index in samples])
+
+    @property
+    def reads_step(self) -> bool:
+        """Whether the network's `learn` or a loss asks for the number of the step."""
+        own = [term.loss for term in self._terms if isinstance(term.loss, OwnLossFunction)]
+        return bool(networks.step_keyword(self.network, 0)) or any(loss.takes_step for loss in own)
 
     def begin_step(self, step: int) -> None:
         """Note the number of finished steps, for a `learn` or a loss that asks for it."""
@@ -141,7 +151,8 @@ class Restoration:
         lr = batch["lr"]
         if any(isinstance(loss, OwnLoss) for loss in self.training.losses):
             lr = lr.clone()  # the network may change it in place, and such a loss may ask for it
-        return float_outputs(self.network.learn(lr, **inputs))
+        with host_flow.using(batch, lr):
+            return float_outputs(self.network.learn(lr, **inputs))
 
     @property
     def needs_whole_batch(self) -> bool:

@@ -78,6 +78,8 @@ class Record(TypedDict, total=False):
     precision: str
     device: str | None
     """The device that the network was trained on. `precision` also refers to the training."""
+    steps_ran: str
+    """After a training on a GPU: whether its steps were CUDA graphs, and what else was tried."""
     frozen: dict[str, str]
     """The SHA-256 of each pretrained network used in the training's losses, by name."""
     random: list[str]

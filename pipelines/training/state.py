@@ -33,7 +33,7 @@ State = dict[str, Any]
 
 States written by earlier releases may lack the last three. A final state also has `evidence`, see
 `failures.find`, and `unfinished`: the `selection` that a longer training has at that step, or None
-if that would stop early there too.
+if that would stop early there too. After a training on a GPU, `steps_ran` says in which way.
 """
 
 
@@ -58,7 +58,7 @@ def reopen(state: State, iterations: int, keep_scores: bool = True) -> State:
     if state["step"] == iterations:
         return state
     if unfinished := state.get("unfinished"):
-        state = {key: state[key] for key in state.keys() - {"evidence", "unfinished"}}
+        state = {key: state[key] for key in state.keys() - {"evidence", "unfinished", "steps_ran"}}
         state["selection"] = unfinished
     if not keep_scores:
         state = state | {"selection": {"psnrs": {}, "best": None, "outcome": None}}

@@ -18,7 +18,7 @@ class Task[View, Validated](Protocol):
 
     A task may also have `processes`, the `SampleProcesses` that its batches need. The loop starts
     and stops them. If it has `begin_step`, the loop calls that with each step's number, from 0,
-    before the step's losses. A task with losses of the user's has their pieces as `own_losses`.
+    before the step's losses, and `reads_step` says whether these depend on it. A task with losses of the user's has their pieces as `own_losses`.
 
     If the loss of a sample depends on the others, a task has `needs_whole_batch`. When a batch is
     divided, the loop then first calls `preview` on each micro-batch, and adds the tensors that

@@ -53,11 +53,11 @@ class Tracked:
     def __init__(self, code: Any, is_network: bool) -> None:
         self.code = code
         self._is_network = is_network
-        self._start = self._inventory()
+        self._start = self.inventory()
 
     def save(self) -> Saved:
         """Return the variables that have changed since the start."""
-        now = self._inventory()
+        now = self.inventory()
         values = {}
         lost = []
         for name in now.changed_since(self._start):
@@ -89,14 +89,14 @@ class Tracked:
 
         Yields a list, which afterwards names the changes that could not be undone.
         """
-        before = self._inventory()
+        before = self.inventory()
         copies = {}
         for name, variable in before.variables.items():
             if variable.is_plain and not name.startswith(_OWN):
                 copies[name] = plain.decode(plain.encode(variable.value), device)
         remaining: list[str] = []
         yield remaining
-        for name in self._inventory().changed_since(before):
+        for name in self.inventory().changed_since(before):
             if name in copies:
                 variable = before.variables[name]
                 plain.overwrite(variable.value, copies[name])
@@ -105,7 +105,8 @@ class Tracked:
             elif not name.startswith(_OWN):
                 remaining.append(name)
 
-    def _inventory(self) -> Inventory:
+    def inventory(self) -> Inventory:
+        """The variables as they are now."""
         weights = self.code.state_dict(keep_vars=True).values() if self._is_network else ()
         return Inventory(self.code, skipped=set(map(id, weights)))
 
@@ -225,9 +226,25 @@ class OwnVariables:
         for tracked in self._tracked.values():
             if isinstance(tracked.code, nn.Module) and is_foreign(tracked.code):
                 snapshots.append(Snapshot(tracked.code, sources_of(tracked.code)))
-        yield
-        for snapshot in snapshots:
-            snapshot.restore()
+        try:
+            yield
+        finally:
+            for snapshot in snapshots:
+                snapshot.restore()
+
+    @property
+    def has_code(self) -> bool:
+        """Whether the training has a foreign network or loss."""
+        return bool(self._tracked)
+
+    @contextmanager
+    def watching(self) -> Iterator[list[str]]:
+        """Yield a list, which afterwards names the variables that the block has changed."""
+        before = [(tracked, tracked.inventory()) for tracked in self._tracked.values()]
+        changed: list[str] = []
+        yield changed
+        for tracked, inventory in before:
+            changed += tracked.inventory().changed_since(inventory)
 
     def _warn(self, template: str, names: Sequence[str]) -> None:
         """Show a warning once, with the names in place of `{}`, if there are any."""

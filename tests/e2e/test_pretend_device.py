@@ -26,8 +26,6 @@ from tests.support.processes import context
 pytestmark = pytest.mark.slow
 
 Call = Callable[..., Any]
-DIFFUSION = ("sdatc", "sdatc_mini", "sdatc_lite", "star_mini", "star_lite")
-"""Their steps take one more, to look up the noise levels that they have drawn."""
 
 
 def _call(name: str, *arguments: Any) -> Any:
@@ -79,18 +77,14 @@ def test_no_network_is_left_out() -> None:
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(("name", "profile"), [case(*pair) for pair in recipes()])
 def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> None:
-    recipe = recipes()[name, profile]
     syncs, difference = call("train", name, profile)
-    assert difference == 0
-    assert syncs <= STEP_SYNCS + len(recipe.losses) + (
-        STEP_SYNCS + 2 if recipe.adversarial else 0
-    ) + (name in DIFFUSION)
+    assert difference == 0 and syncs <= STEP_SYNCS
 
 
 @pytest.mark.parametrize("name", ["image", "star"])
 def test_a_pretrained_network_trains_and_resumes(call: Call, name: str, tmp_path: Path) -> None:
     syncs, difference = call("train_pretrained", name, tmp_path)
-    assert difference == 0 and syncs <= STEP_SYNCS + 1 + (name == "star")
+    assert difference == 0 and syncs <= STEP_SYNCS
 
 
 @each([*TINY, "image"])

@@ -61,7 +61,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.console.spelling": "messages",
     "pipelines.support.console.status": "messages",
     "pipelines.support.machine.stacks": "messages",
-    "pipelines.training.not_finite": "explains why a training has failed",
+    "pipelines.training.steps.not_finite": "explains why a training has failed",
     "pipelines.training.preflight": "tries a network before the workers create and train theirs",
     "pipelines.support.machine.system": "names the operating system",
     "stages.common": "starts and ends a stage",

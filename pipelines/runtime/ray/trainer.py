@@ -374,7 +374,7 @@ def _run_loop(
     def log_step(step: int, metrics: Metrics) -> None:
         watch.note_step()
         if rank == 0:
-            stopwatch.step()
+            stopwatch.step(metrics.get("seconds"))
             progress.log(step, metrics)
 
     def validated(step: int, metrics: Metrics, images: Images) -> None:

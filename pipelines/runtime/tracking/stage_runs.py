@@ -132,8 +132,10 @@ def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
     """
     step = record["kept"]["step"] if "kept" in record else iterations
     warning = {"vsr.warning": "; ".join(record["failures"])} if "failures" in record else {}
+    way = {"vsr.steps_ran": record["steps_ran"]} if "steps_ran" in record else {}
     return {
         **warning,
+        **way,
         "vsr.kept_step": str(step),
         "mlflow.note.content": _description(record["notes"]),
     }

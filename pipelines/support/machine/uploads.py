@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from threading import Condition
 from typing import Any
 
 import torch
 from torch import Tensor
 
 Batch = dict[str, Tensor]
+
+_gate = Condition()
+_running: list[object] = []
+"""An item for each batch that a thread is building."""
 
 
 def gpu_module(device: torch.device) -> Any:
@@ -26,6 +32,29 @@ def to_device(batch: Batch, device: torch.device) -> Batch:
     return {
         name: tensor.pin_memory().to(device, non_blocking=True) for name, tensor in batch.items()
     }
+
+
+@contextmanager
+def paused() -> Iterator[None]:
+    """Wait for the batches that threads are building, and let none begin during the block.
+
+    Their work on the device would disturb a timing, or the capture of a graph.
+    """
+    with _gate:
+        _gate.wait_for(lambda: not _running)
+        yield
+
+
+@contextmanager
+def _unless_paused() -> Iterator[None]:
+    with _gate:
+        _running.append(None)
+    try:
+        yield
+    finally:
+        with _gate:
+            _running.pop()
+            _gate.notify_all()
 
 
 class Uploads:
@@ -52,8 +81,12 @@ class Uploads:
             return make(), None
         if self._device.type == "cuda":  # a new thread begins on device 0, and would use its memory
             torch.cuda.set_device(self._stream.device)
-        with self._gpu.stream(self._stream):
+        with _unless_paused(), self._gpu.stream(self._stream):
             return make(), self._stream.record_event()
+
+    def is_idle(self) -> bool:
+        """Whether the device has finished all that the calling thread has asked of it."""
+        return self._gpu is None or bool(self._gpu.current_stream(self._device).query())
 
     def finish(self, batch: Batch, arrival: Any) -> Batch:
         """Return an uploaded batch, safe to use on the calling thread's stream.

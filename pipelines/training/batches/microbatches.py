@@ -103,7 +103,7 @@ class Feeder:
         self._later = self._request_all(make, steps, parts)
         self._upcoming = deque(islice(self._later, ahead))
         self.waited = 0.0
-        """Seconds that the current step has waited for its samples."""
+        """Seconds that the device has waited for the samples of the current step."""
 
     def _request_all(
         self, make: Callable[[int, range], Batch], steps: range, parts: Sequence[range]
@@ -127,7 +127,9 @@ class Feeder:
         self.waited = 0.0
         for _ in range(self._count):
             began = time.monotonic()
-            batch = self._uploads.finish(*self._upcoming.popleft()())
-            self.waited += time.monotonic() - began
+            prepared = self._upcoming.popleft()()
+            if self._uploads.is_idle():  # otherwise the host was only ahead of the device
+                self.waited += time.monotonic() - began
+            batch = self._uploads.finish(*prepared)
             self._upcoming.extend(islice(self._later, 1))
             yield batch

@@ -113,6 +113,10 @@ class Mixed:
 def _joined_tasks(batches: Sequence[Batch]) -> Batch:
     """Join batches of `MetaTasks`. Their keys begin with the place of the sample, as in `0.inner`."""
     joined: Batch = {}
-    for number, batch in enumerate(batches):
-        joined |= {f"{number}_{key}": value for key, value in batch.items()}
+    for batch in batches:
+        # Numbered through, so that all steps have the same keys and can share a CUDA graph.
+        earlier = len({key.partition(".")[0] for key in joined})
+        for key, value in batch.items():
+            place, _, name = key.partition(".")
+            joined[f"{earlier + int(place)}.{name}"] = value
     return joined

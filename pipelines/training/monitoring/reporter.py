@@ -84,7 +84,8 @@ class TrainingLog:
     def log(self, step: int, metrics: Metrics) -> None:
         """Record one step's metrics, and print or log them when due; `fit`'s `on_log` on rank 0."""
         now = time.monotonic()
-        seconds = now - self._last_step
+        metrics = dict(metrics)
+        seconds = metrics.pop("seconds", now - self._last_step)  # a GPU's steps are logged late
         self._seconds += seconds
         self._since_point += seconds
         self._waited += seconds * metrics["waiting"]

@@ -113,8 +113,8 @@ class Adversary:
 class OwnDiscriminatorNetwork(Network):
     """Wraps a user's discriminator as a `Network`. It maps frames or clips to logits.
 
-    It is marked as foreign code, so the training does not change its memory layout or wrap it in
-    `DistributedDataParallel`. `seed` determines its initial weights.
+    It is marked as foreign code, so the training does not change its memory layout.
+    `seed` determines its initial weights.
 
     Raises:
         OwnCodeError: the code fails, is no module, or returns no logits.

@@ -144,8 +144,7 @@ class Perceptual:
         if file is not None:
             _load(features, network, file)
         self._layers = features[: max(self._weights) + 1].requires_grad_(False).eval()
-        self._mean = torch.tensor([0.485, 0.456, 0.406]).view(3, 1, 1)
-        self._deviation = torch.tensor([0.229, 0.224, 0.225]).view(3, 1, 1)
+        self._statistics = torch.tensor([[0.485, 0.456, 0.406], [0.229, 0.224, 0.225]])
 
     def __call__(self, restored: Tensor, truth: Tensor) -> Tensor:
         with torch.no_grad():
@@ -157,7 +156,8 @@ class Perceptual:
 
     def _features(self, frames: Tensor) -> list[Tensor]:
         """Return the VGG features (N, C, h, w) of the frames at each layer that the loss uses."""
-        mean, deviation = self._mean.to(frames.device), self._deviation.to(frames.device)
+        self._statistics = self._statistics.to(frames.device)
+        mean, deviation = self._statistics.view(2, 3, 1, 1)
         x = ((frames - mean) / deviation).flatten(0, -4)
         features = {}
         for index, layer in enumerate(self._layers.to(frames.device)):

@@ -10,4 +10,7 @@ Read `optimisers.py` first: it runs the built-in optimisers for a `Learner`.
 - `muon.py` is the optimiser Muon, also for convolutions. PyTorch's takes only 2-D parameters.
 - `sharding.py` saves and loads the state of an optimiser that several workers share.
 - `selection.py` keeps the best weights by validation, and stops a training early.
+
+An update leaves its metrics on the device (`readings.py`). Until the host reads them, `guard.py`
+keeps a loss that is not finite from changing the weights.
 """

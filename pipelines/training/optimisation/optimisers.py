@@ -127,8 +127,17 @@ class Optimisation:
             # (pytorch/pytorch#124133). It also keeps a second copy of the moments on the device,
             # which no step uses.
             for parameter, parameter_state in self.optimiser.optim.state.items():
-                parameter_state["step"] = parameter_state["step"].to(parameter.device)
+                if not isinstance(self.optimiser.optim, Muon):
+                    parameter_state["step"] = parameter_state["step"].to(parameter.device)
             self.optimiser.state.clear()
+
+    def follow_layout(self) -> None:
+        """Convert the optimiser's state to the memory layout that its parameters have now."""
+        states = self.optimiser.state
+        stateful = list(states)
+        converted = in_layout_of(stateful, dict(enumerate(states.values())))
+        for index, parameter in enumerate(stateful):
+            states[parameter] = converted[index]
 
     def _factor_of(self, parameters: list[Tensor]) -> float:
         """Return the factor on the learning rate for one of the optimiser's groups.
@@ -164,8 +173,7 @@ def in_layout_of(
 ) -> dict[int, dict[str, Any]]:
     """Copy each parameter's optimiser state into the memory layout of that parameter.
 
-    A fused optimiser assumes that they match, and a state saved on a GPU has a different layout
-    from one saved on a CPU.
+    A fused optimiser assumes that they match, and a state may have been saved in another layout.
 
     Args:
         moments: the entry `state` of an optimiser's state dict, by the parameters' indices.

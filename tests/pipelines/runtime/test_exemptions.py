@@ -88,7 +88,7 @@ def test_exempt_modules_handle_no_arrays() -> None:
     assert numeric <= {
         "pipelines.priors.picture",  # images for MLflow
         "pipelines.restoring.forecast",  # counts operations for a message
-        "pipelines.training.not_finite",  # explains a training that has failed
+        "pipelines.training.steps.not_finite",  # explains a training that has failed
         "pipelines.training.preflight",  # these try a network that is then discarded
         "pipelines.training.preflight.rehearsal",
         # These choose devices and threads, or pass arrays on unchanged.

@@ -1,8 +1,9 @@
 """A device with the rules of a GPU and the arithmetic of the CPU.
 
-Its tensors cannot be mixed with those of the CPU or read by NumPy, and it counts every time that
-the host would have to wait for it. A tensor from another stream can only be used after the wait and
-the notice that CUDA needs. It shows nothing of speed, memory or CUDA's own kernels.
+Its tensors cannot be mixed with those of the CPU or read by NumPy. It counts every upload, and every
+time that the host would have to wait for it. A tensor from another stream can only be used after
+the wait and the notice that CUDA needs. A graph repeats operators without the Python code that
+called them. It shows nothing of speed, memory or CUDA's own kernels.
 
 Importing this module registers the device with PyTorch for good, so only a process of its own may
 do it.
@@ -12,6 +13,7 @@ from __future__ import annotations
 
 import itertools
 import threading
+import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from functools import cache, partial
@@ -64,6 +66,7 @@ class Upload(NamedTuple):
 
     dtype: torch.dtype
     hidden: bool
+    caller: str
 
 
 uploads: list[Upload] = []
@@ -89,21 +92,93 @@ class Stream:
     def wait_stream(self, stream: Stream) -> None:
         self.wait_event(stream.record_event())
 
+    def query(self) -> bool:
+        return True
+
 
 _DEFAULT = Stream()
 
 
 class _Thread(threading.local):
     stream = _DEFAULT
+    graph: Graph | None = None
 
 
 _thread = _Thread()
+_generator = torch.Generator()
+
+
+def _run(operator: OpOverload, args: Any, kwargs: Any) -> Any:
+    """Call an operator of the CPU, with the device's random numbers."""
+    if torch.Tag.nondeterministic_seeded not in operator.tags:
+        return operator(*args, **kwargs)
+    with torch.random.fork_rng([]):
+        torch.set_rng_state(_generator.get_state())
+        result = operator(*args, **kwargs)
+        _generator.set_state(torch.get_rng_state())
+    return result
+
+
+class Graph:
+    """Like `torch.cuda.CUDAGraph`. A capture leaves no effect."""
+
+    def __init__(self) -> None:
+        self._calls: list[tuple[OpOverload, Any, Any, Any]] = []
+        self._overwritten: list[tuple[Tensor, Tensor]] = []
+
+    def pool(self) -> None:
+        return None
+
+    def capture_begin(self, pool: object, capture_error_mode: str) -> None:
+        self._random, self._stream = _generator.get_state(), _thread.stream
+        _thread.graph, _thread.stream = self, _DEFAULT
+
+    def capture_end(self) -> None:
+        _thread.graph, _thread.stream = None, self._stream
+        for tensor, values in reversed(self._overwritten):
+            tensor.data.copy_(values)
+        _generator.set_state(self._random)
+
+    def record(self, operator: OpOverload, args: Any, kwargs: Any) -> Any:
+        for argument, value in zip(operator._schema.arguments, args, strict=False):
+            if argument.is_write:
+                self._overwritten += [(each, each.clone()) for each in trees.tree_leaves(value)]
+        if operator.overloadpacket is aten.native_batch_norm:  # its schema hides the change
+            self._overwritten += [(each, each.clone()) for each in args[3:5] if each is not None]
+        result = _run(operator, args, kwargs)
+        if not operator.is_view:
+            self._calls.append((operator, args, kwargs, result))
+        return result
+
+    @torch.no_grad()
+    def replay(self) -> None:
+        for operator, args, kwargs, recorded in self._calls:
+            results = trees.tree_leaves(_run(operator, args, kwargs))
+            for place, result in zip(trees.tree_leaves(recorded), results, strict=True):
+                if isinstance(place, Tensor) and not place.is_set_to(result):
+                    place.data.copy_(result)
 
 
 class _Module(backend_registration._DummyBackendModule):
-    """What `torch.cuda` is for a GPU. Random numbers come from the CPU's generator."""
+    """What `torch.cuda` is for a GPU."""
 
     Stream = Stream
+    CUDAGraph = Graph
+
+    def is_current_stream_capturing(self) -> bool:
+        return _thread.graph is not None
+
+    def synchronize(self, device: object = None) -> None:
+        syncs.append("synchronize")
+
+    def empty_cache(self) -> None:
+        pass
+
+    def get_sync_debug_mode(self) -> int:
+        return 0
+
+    def set_sync_debug_mode(self, mode: object) -> None:
+        pass
 
     def current_stream(self, device: object = None) -> Any:
         return _thread.stream
@@ -123,10 +198,13 @@ class _Module(backend_registration._DummyBackendModule):
         return [torch.bfloat16, torch.float16]
 
     def get_rng_state(self, device: object = None) -> Tensor:
-        return torch.get_rng_state()
+        return _generator.get_state()
 
     def set_rng_state(self, state: Tensor, device: object = None) -> None:
-        torch.set_rng_state(state)
+        _generator.set_state(state)
+
+    def manual_seed_all(self, seed: int) -> None:
+        _generator.manual_seed(seed)
 
     @contextmanager
     def device(self, index: object) -> Iterator[None]:
@@ -165,6 +243,15 @@ class OnDevice(Tensor):
         if _thread.stream is not _DEFAULT:
             tensor.made = _thread.stream.record_event()
         return tensor
+
+    @property
+    def data(self) -> Tensor:
+        return Tensor.data.__get__(self)
+
+    @data.setter
+    def data(self, value: OnDevice) -> None:
+        Tensor.data.__set__(self, value)
+        self.host = value.host
 
     def record_stream(self, stream: Any) -> None:
         self.recorded = stream
@@ -311,6 +398,22 @@ def _waits(operator: OpOverload, rules: _Rules, args: tuple[Any, ...], leaves_de
     return rules.reads or fetches or (operator is _COPY and _is_on_host(args[0]))
 
 
+def _sent(operator: OpOverload, rules: _Rules, args: tuple[Any, ...]) -> list[Tensor]:
+    """The tensors that an operator copies from the host to the device."""
+    if rules.indexes:
+        return [index for index in args[1] if _is_on_host(index)]
+    return [args[1]] if operator is _COPY and _is_on_host(args[1]) else []
+
+
+def _caller() -> str:
+    """The file and line of the innermost call from outside PyTorch and this folder."""
+    for frame, line in traceback.walk_stack(None):
+        file = frame.f_code.co_filename
+        if "/torch/" not in file and "/support/devices/pretend_" not in file:
+            return f"{file}:{line}"
+    return ""
+
+
 def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
     """Run an operator of the device on the CPU."""
     if operator is _FILL:
@@ -320,12 +423,18 @@ def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
     host_kwargs = {name: _to_host(value, theirs, ours) for name, value in kwargs.items()}
     _check(operator, args, kwargs, theirs, ours)
     leaves_device = kwargs.get("device") is not None and kwargs["device"].type != DEVICE.type
-    if _waits(operator, rules, args, leaves_device):
-        syncs.append(str(operator))
-    if operator is _COPY and _is_on_host(args[1]):
-        pinned = hasattr(args[1], "pinned") and args[2:] == (True,)  # and `non_blocking`
-        uploads.append(Upload(args[1].dtype, pinned and _thread.stream is not _DEFAULT))
-    result = operator(*host_args, **host_kwargs)
+    waits, sent = _waits(operator, rules, args, leaves_device), _sent(operator, rules, args)
+    if _thread.graph and (waits or sent):
+        raise RuntimeError("called a synchronizing CUDA operation")
+    if waits:
+        syncs.append(f"{operator} in {_caller()}")
+    for tensor in sent:
+        pinned = hasattr(tensor, "pinned") and args[2:] == (True,)  # and `non_blocking`
+        uploads.append(Upload(tensor.dtype, pinned and _thread.stream is not _DEFAULT, _caller()))
+    if _thread.graph:
+        result = _thread.graph.record(operator, host_args, host_kwargs)
+    else:
+        result = _run(operator, host_args, host_kwargs)
     if leaves_device:
         return result
     if rules.inplace_view:
@@ -354,6 +463,10 @@ for _factory in _FACTORIES:
     for _overload in (getattr(_factory, name) for name in _factory.overloads()):
         if any(argument.name == "device" for argument in _overload._schema.arguments):
             _aten.impl(_overload, partial(_make, _overload), "PrivateUse1")
+
+# Autocast changes nothing here.
+_all = torch.library.Library("_", "IMPL")
+_all.fallback(torch.library.fallthrough_kernel, "AutocastPrivateUse1")
 
 
 def _load(load: Any, file: Any, map_location: Any = None, **options: Any) -> Any:

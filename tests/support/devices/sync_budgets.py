@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-STEP_SYNCS = 4
-"""Syncs of a learner's step: its loss and gradient are checked and logged. Each further value that
-is logged takes one more.
+STEP_SYNCS = 3
+"""Syncs of a training's second step: a pass is timed, and the metrics are read. Later ones have
+none, see `test_fast_steps.py`.
 """
 FRAME_SYNCS = 2
 """Syncs of a restored frame: it is checked and fetched."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 
 import torch
 from torch import Tensor
@@ -11,7 +11,8 @@ from torch import Tensor
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.batch import Batch
-from pipelines.training.learners import Learner, NotFinite
+from pipelines.training.optimisation.readings import NotFinite
+from pipelines.training.steps.passes import Passes
 from pipelines.training.task_protocol import Task
 
 _WILD = 1e3
@@ -24,23 +25,20 @@ class Search:
     Args:
         task: may have `clip_of(step, index)`, the name of a sample's clip, and `outputs(batch)`,
             the tensors of its network by name.
-        learner: the one whose update has failed. Its weights are still those before the step.
-        autocast: returns the context in which the loop computes losses.
+        passes: those of the learner whose update has failed. Its weights are still those before
+            the step.
     """
 
-    def __init__(
-        self,
-        task: Task,
-        learner: Learner,
-        schedule: Schedule,
-        device: torch.device,
-        autocast: Callable[[], AbstractContextManager[object]],
-    ) -> None:
-        self._task, self._learner, self._schedule = task, learner, schedule
-        self._device, self._autocast = device, autocast
+    def __init__(self, task: Task, passes: Passes, schedule: Schedule) -> None:
+        self._task, self._learner, self._schedule = task, passes.learner, schedule
+        self._device, self._autocast = passes.device, passes.autocast
+        passes.select_gradients()
 
-    def explain(self, error: NotFinite, step: int) -> str:
-        """Return the message for the `error` of a step: what is not finite, where, and what to do."""
+    def explain(self, error: NotFinite) -> str:
+        """Return the message for an `error`: what is not finite, where, and what to do."""
+        step = error.step
+        if begin_step := getattr(self._task, "begin_step", None):
+            begin_step(step)
         # Some networks cannot run on one sample, and the search must not hide the error.
         with suppress(RuntimeError, ValueError, VSRError):
             for index in range(self._schedule.batch):

@@ -210,7 +210,8 @@ def restore(
         ),
     ] = False,
     precision: Annotated[
-        str | None, typer.Option(help="float32 (default), or the less exact tf32 or bfloat16.")
+        str | None,
+        typer.Option(help="float32 (default), or the less exact tf32, float16 or bfloat16."),
     ] = None,
     fast: Annotated[
         bool,

@@ -20,6 +20,7 @@ if TYPE_CHECKING:  # importing torch takes seconds
     import numpy as np
 
     from models import Network
+    from pipelines.restoring.speed import Speed
 
 
 class Restore:
@@ -55,6 +56,7 @@ class Restore:
     ) -> None:
         # Imported in the worker and not in the driver, because importing torch takes seconds.
         from pipelines import networks
+        from pipelines.restoring.half_precision import HalfPrecision
         from pipelines.restoring.prompts import tell
 
         self._network = networks.load(checkpoint)
@@ -64,6 +66,7 @@ class Restore:
         self._lr = Store(lr)
         self._passes = passes
         self._device = device
+        self._precision = HalfPrecision(self._network, device)
         self._adaptation = adaptation
         self._any_rate = any_rate
         self._priors = {name: Store(path) for name, path in (priors or {}).items()}
@@ -78,6 +81,7 @@ class Restore:
 
         This is the protocol of `store_builder.build`.
         """
+        from pipelines.restoring.half_precision import HALF, TRIED_FRAMES
         from pipelines.restoring.pass_progress import reported
         from pipelines.restoring.passes import can_mirror
         from pipelines.restoring.prompts import tell
@@ -91,7 +95,10 @@ class Restore:
             tell(self._network, self._captions.get(clip, self._prompt), "`captions`")
         try:
             network = self._network_for(clip)
-            frames = with_offloading(network, self._device, partial(self._frames, network, clip))
+            restoring = partial(self._frames, network, clip)
+            speed = self._precision.prove(partial(restoring, begin=0, most=TRIED_FRAMES))
+            frames_from = partial(self._precision.frames, restoring)
+            frames = with_offloading(network, self._device, frames_from)
             frames = reported(network, frames, self._passes.mirrored and can_mirror(network))
             first = next(frames)
             yield from batches({"rgb": frame} for frame in chain([first], frames))
@@ -106,10 +113,13 @@ class Restore:
             first.shape[0],
             first.shape[1],
             source.source,
+            {"precision": speed.precision} if speed is HALF else {},
         )
 
-    def _frames(self, network: Network, clip: str, begin: int) -> Iterator[np.ndarray]:
-        """Restore a clip from the frame with the index `begin` on."""
+    def _frames(
+        self, network: Network, clip: str, speed: Speed, begin: int, most: int | None = None
+    ) -> Iterator[np.ndarray]:
+        """Restore a clip from the frame with the index `begin` on, as if it had `most` frames."""
         from pipelines.priors import kinds
         from pipelines.restoring.interpolation import frames_at_rate, prior_at_rate
         from pipelines.restoring.restore import restore
@@ -122,12 +132,13 @@ class Restore:
             priors[name] = prior_at_rate(name, kinds.clip_planes(kind, store, clip), change.raised)
         restored = restore(
             network,
-            frames_at_rate(self._lr.frames(clip), change.raised),
+            islice(frames_at_rate(self._lr.frames(clip), change.raised), most),
             window=self._passes.window,
             overlap=self._passes.overlap,
             mirrored=self._passes.mirrored,
             device=self._device,
-            priors=priors,
+            speed=speed,
+            priors={name: islice(planes, most) for name, planes in priors.items()},
             size=self._size(clip) if self._network.any_scale else None,
             begin=begin * change.kept,
         )

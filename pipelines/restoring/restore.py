@@ -29,10 +29,9 @@ from itertools import islice, zip_longest
 
 import numpy as np
 import torch
-from torch import Tensor
 
 from models import Network
-from pipelines.clips.levels import to_frame
+from pipelines.restoring.images import to_images
 from pipelines.restoring.passes import Input, carries_state, passes_of
 from pipelines.restoring.runners import Runner, prepared
 from pipelines.restoring.sizes import Sizes
@@ -142,12 +141,7 @@ def restore_passes(
             restored: Iterator[np.ndarray]
             if tile is None:
                 is_16_bit = inputs[0][0].dtype == np.uint16
-                restored = (
-                    _to_image(frame, name, is_16_bit)
-                    for frame, name in zip(
-                        run.restored(inputs, first, last, size), names, strict=True
-                    )
-                )
+                restored = to_images(run.restored(inputs, first, last, size), names, is_16_bit)
             else:
                 restored = _restore_tiles(
                     run,
@@ -163,20 +157,6 @@ def restore_passes(
         done += count
     if not done:
         raise VSRError("the clip has no frames: there is nothing to restore.")
-
-
-def _to_image(frame: Tensor, name: str, deep: bool = False) -> np.ndarray:
-    """Convert (3, H, W) in [0, 1], unclipped, to (H, W, 3) uint8, or uint16 if `deep`.
-
-    Raises:
-        VSRError: a value is not finite; the message calls the frame `name`.
-    """
-    if not frame.sum().isfinite() and not frame.isfinite().all():  # the sum is much faster
-        raise VSRError(
-            f"{name} has values that are not finite numbers, so the network's parameters are "
-            "damaged or its training diverged: train it again or use other parameters."
-        )
-    return to_frame(frame, deep)
 
 
 def _restore_tiles(
@@ -212,9 +192,8 @@ def _restore_tiles(
                     f"{run.network.name} restores tiles to {frame.shape[2]}x{frame.shape[1]} "
                     f"instead of {tile.size[1]}x{tile.size[0]}: restore whole frames."
                 )
-            image[rows.place, columns.place] = _to_image(
-                frame[:, rows.kept, columns.kept], name, dtype == np.uint16
-            )
+            kept = frame[:, rows.kept, columns.kept]
+            (image[rows.place, columns.place],) = to_images([kept], [name], dtype == np.uint16)
     yield from Sizes(made, size, None, ()).resized(images)
 
 

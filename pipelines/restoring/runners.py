@@ -5,10 +5,10 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import cached_property, partial
-from itertools import islice
+from itertools import batched, islice
 from typing import Any, Protocol, cast
 
 import numpy as np
@@ -26,12 +26,17 @@ from models.native.recycling import recycling
 from pipelines.clips.levels import to_tensor
 from pipelines.priors import kinds
 from pipelines.restoring.passes import Input, can_mirror
+from pipelines.restoring.replays import ReplayedParts
 from pipelines.restoring.speed import Speed, accelerate, running
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
+from pipelines.support.machine.graphs import can_replay
 from pipelines.support.machine.memory import is_out_of_memory
 
 log = logging.getLogger(__name__)
+
+_WINDOW_PIXELS = 2**17
+"""The LR pixels that a GPU restores at once from windows, unless a single frame has more."""
 
 
 class TooLarge(VSRError):
@@ -77,12 +82,27 @@ class Runner:
                 restored = self.forward(clip, priors, size, kept)
             yield from restored[0]
         else:
-            for t in range(first, last):
-                yield self.forward(*window_of(clip, priors, t, self.network.window), size)[0]
+            for centres in batched(range(first, last), self._windows_at_once(clip), strict=False):
+                windows = [window_of(clip, priors, t, self.network.window) for t in centres]
+                clips = torch.cat([frames for frames, _ in windows])
+                planes = {name: torch.cat([of[name] for _, of in windows]) for name in priors}
+                yield from self.forward(clips, planes, size)
+
+    def _windows_at_once(self, clip: Tensor) -> int:
+        """The number of windows in one call: several on a GPU, if they are small."""
+        if not clip.is_cuda or is_foreign(self.network) or self.speed.compile:
+            return 1
+        return max(1, _WINDOW_PIXELS // (clip.shape[-2] * clip.shape[-1]))
 
     def tensors(self, inputs: Sequence[Input]) -> tuple[Tensor, dict[str, Tensor]]:
         """The clip (1, T, 3, h, w) and the priors (1, T, C, h, w) of a pass, on the device."""
-        clip = to_tensor([frame for frame, _ in inputs])[None].to(self.device)
+        frames = np.asarray([frame for frame, _ in inputs])
+        if self.device.type == "cuda" and frames.dtype == np.uint8:
+            levels = torch.from_numpy(frames).to(self.device).permute(0, 3, 1, 2).contiguous()
+            # CUDA would multiply by the inverse of a number, which rounds unlike the CPU.
+            clip = levels[None] / torch.full((), 255.0, device=self.device)
+        else:
+            clip = to_tensor(frames)[None].to(self.device)
         priors = {
             name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None]
             for name in inputs[0][1]
@@ -128,12 +148,21 @@ class Runner:
         # A tensor that a network caches in inference mode cannot be used in a later training.
         return torch.inference_mode if takes_shortcuts(self.network) else torch.no_grad
 
+    @cached_property
+    def _replaying(self) -> Callable[[], AbstractContextManager[None]]:
+        # Float32 stays the plain path, on which all networks are timed alike.
+        is_reduced = self.speed.precision != "float32" and not self.speed.compile
+        is_safe = not (is_foreign(self.network) or self.network.frozen)
+        if is_reduced and is_safe and can_replay(self.device):
+            return ReplayedParts(self.network, self.device).in_use
+        return nullcontext
+
     # It must end before a generator yields, or it would leak into the consumer's code.
     @contextmanager
     def running(self, clip: Tensor) -> Iterator[None]:
         """A context for inference on a clip at this runner's speed. Raises like `forward`."""
         try:
-            with self._without_gradients(), running(self.speed, self.device):
+            with self._without_gradients(), running(self.speed, self.device), self._replaying():
                 yield
         except VSRError:
             raise
@@ -173,8 +202,8 @@ class Runner:
         """Run the network on a clip and return its output in float32, see `models.Network`.
 
         Args:
-            clip: (1, T, 3, h, w) in [0, 1], on the device.
-            priors: (1, T, C, h, w) each, by their kinds.
+            clip: (N, T, 3, h, w) in [0, 1], on the device.
+            priors: (N, T, C, h, w) each, by their kinds.
             size: see `restore`.
             kept: indices of the restored frames to return; None for all. Only networks without a
                 window take it.

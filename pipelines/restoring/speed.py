@@ -22,7 +22,8 @@ from pipelines.restoring.devices import apple_errors
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.machine.cuda import without_tf32
 
-Precision = Literal["float32", "tf32", "bfloat16"]
+Precision = Literal["float32", "tf32", "bfloat16", "float16"]
+_AUTOCAST = {"bfloat16": torch.bfloat16, "float16": torch.float16}
 
 
 @dataclass(frozen=True)
@@ -34,7 +35,8 @@ class Speed:
             compiler.
         precision: that of convolutions and matrix products. "bfloat16" has 8 significant bits; flow
             and sampling positions stay in single precision. "tf32" rounds their inputs to 11 bits
-            and keeps all tensors in single precision; see `check_precision`.
+            and keeps all tensors in single precision; see `check_precision`. "float16" is for a
+            GPU, and has 11 bits: like "bfloat16", with "tf32" for the remaining convolutions.
         channels_last: use the channels-last memory layout also on Apple's GPU, and on CUDA in
             float32. All other cases always use it.
 
@@ -135,10 +137,15 @@ def check_precision(precision: str, device: torch.device | str) -> None:
     Without this check, PyTorch would silently compute in float32 instead of TF32.
 
     Raises:
-        VSRError: the precision is "tf32", and the device is not a CUDA GPU of compute capability
-            8.0 or higher.
+        VSRError: the precision is "float16" or "tf32", and the device is not a CUDA GPU; for
+            "tf32", one of compute capability 8.0 or higher.
     """
     place = torch.device(device)
+    if precision == "float16" and place.type != "cuda":
+        raise VSRError(
+            f"the precision float16 needs an NVIDIA GPU, and the device is {place.type}: choose "
+            "float32 or bfloat16."
+        )
     if (
         precision != "tf32"
         or place.type == "cuda"
@@ -177,6 +184,17 @@ def tensor_float(precision: str, device: torch.device | str) -> Iterator[None]:
 
 
 @contextmanager
+def with_tf32_convolutions() -> Iterator[None]:
+    """Let convolutions in float32 round their inputs to TF32, on a GPU that has it."""
+    before = torch.backends.cudnn.allow_tf32
+    torch.backends.cudnn.allow_tf32 = True
+    try:
+        yield
+    finally:
+        torch.backends.cudnn.allow_tf32 = before
+
+
+@contextmanager
 def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
     """Apply the precision and translate backend errors while a network runs in the block.
 
@@ -186,13 +204,13 @@ def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
         VSRError: this machine cannot compile the network, or the device lacks the precision or an
             operator.
     """
-    autocast = torch.autocast(
-        torch.device(device).type, torch.bfloat16, enabled=speed.precision == "bfloat16"
-    )
+    dtype = _AUTOCAST.get(speed.precision)
+    autocast = torch.autocast(torch.device(device).type, dtype, enabled=dtype is not None)
     with (
         apple_errors(),
         compiler_errors(),
         without_tf32(),
+        with_tf32_convolutions() if speed.precision == "float16" else nullcontext(),
         tensor_float(speed.precision, device),
         autocast,
     ):

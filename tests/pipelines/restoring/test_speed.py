@@ -163,8 +163,8 @@ def test_bfloat16_is_emulated_unless_linux_lists_it() -> None:
 
 
 def test_an_unknown_precision() -> None:
-    with pytest.raises(VSRError, match="unknown precision 'float16': did you mean 'bfloat16'"):
-        Speed(precision="float16")  # type: ignore[arg-type]
+    with pytest.raises(VSRError, match="unknown precision 'bfloat': did you mean 'bfloat16'"):
+        Speed(precision="bfloat")  # type: ignore[arg-type]
 
 
 def test_parts_are_compiled_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -67,10 +66,3 @@ def test_ratios_are_read_as_they_were_written(tmp_path: Path) -> None:
     assert ratios.read(tmp_path / "ratios.csv") == {}
     ratios.write(kept, tmp_path / "ratios.csv")
     assert ratios.read(tmp_path / "ratios.csv") == kept
-
-
-@pytest.mark.slow
-def test_the_benchmark_for_gpus_needs_few_packages() -> None:
-    missing = ("ray", "dvc", "mlflow", "boto3", "ffmpeg", "pydantic")
-    script = f"import sys; sys.modules |= dict.fromkeys({missing!r}); import benchmarks.gpu"  # None is an import error
-    subprocess.run([sys.executable, "-c", script], check=True)

@@ -109,11 +109,15 @@ def _restore(network: Callable[[Tensor], Tensor], clip: Tensor, speed: Speed) ->
 
 
 def _start(folder: Path, threads: int) -> None:
-    """Prepare the process of BasicSR: treat memory as glibc does by default, and make its networks
-    importable without its other modules, which need more packages.
-    """
+    """Prepare the process of BasicSR, which treats memory as glibc does by default."""
     keep_freed_memory(64 * 2**20)
     torch.set_num_threads(threads)
+    make_importable(folder)
+
+
+def make_importable(folder: Path) -> None:
+    """Make BasicSR's networks importable without its other modules, which need more packages."""
+    importlib.import_module("setuptools")  # it supplies `distutils`, which BasicSR imports
     for name in ("basicsr", "basicsr.archs", "basicsr.utils", "basicsr.ops"):
         package = types.ModuleType(name)
         package.__path__ = [str(folder / Path(*name.split(".")))]

@@ -11,6 +11,8 @@ from torch import nn
 
 import models
 from models import Network
+from pipelines import params
+from pipelines.clips import synthetic
 from pipelines.clips.levels import to_frame, to_tensor
 
 RESIDUAL = 10
@@ -21,10 +23,6 @@ levels; about that of trained networks.
 
 def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
     """LR frames (height, width, 3) uint8 of a clip of the corpus `parallax`, rendered at this size."""
-    # Imported here, because `benchmarks.gpu` also runs where the packages for this are missing.
-    from pipelines import params
-    from pipelines.clips import synthetic
-
     corpus = params.Parallax(
         kind="parallax",
         source="data/code/parallax.json",

@@ -6,6 +6,10 @@ import signal
 import time
 from collections.abc import Callable, Mapping, Sequence
 
+import psutil
+
+from pipelines.runtime.processes import descendants
+
 
 def best(
     candidates: Mapping[str, Callable[[], object]],
@@ -31,9 +35,6 @@ def in_turns(pids: Sequence[int], turn: float = 1.0) -> list[float]:
     repeat. Only one runs at a time, with its own children, for `turn` seconds. A process that
     sleeps or waits for a disk goes on doing so in the turns of the others.
     """
-    import psutil  # `benchmarks.gpu` runs without it
-
-    from pipelines.runtime.processes import descendants
 
     def send(process: psutil.Process, number: signal.Signals) -> None:
         process.send_signal(number)

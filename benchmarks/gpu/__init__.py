@@ -1,0 +1,1 @@
+"""Speed on a GPU, beside BasicSR and an earlier release. `__main__.py` prints the table."""

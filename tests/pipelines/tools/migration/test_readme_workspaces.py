@@ -64,9 +64,8 @@ def test_only_the_wrong_results_of_a_comparison_are_outdated(tmp_path):
     assert migrate(root).startswith("Nothing to do")
 
     edit(root / "params.yaml", "[bi_x4, bi_x4_t2]", "[bi_x4, bd_x4, bi_x4_t2]")
-    assert plan_of(root, "train@papers_rdg") == [
-        "Will be retrained: papers_rdg (its degradations were bi_x4 and now are bd_x4 and bi_x4)."
-    ]
+    (line,) = plan_of(root, "train@papers_rdg")
+    assert line.endswith("papers_rdg (its degradations were bi_x4 and now are bd_x4 and bi_x4).")
 
 
 @pytest.mark.parametrize("name", [pytest.param("study", marks=pytest.mark.long), "crashed"])

@@ -42,10 +42,11 @@ def selected_on_other_frames(stored: Stored) -> bool:
     """Whether a row of a comparison chose its weights by other frames than its rivals.
 
     A network with a window was validated on one frame of each crop, one with `drop_frames` on
-    frames that it had interpolated, and none on clips that were too short for it.
+    frames that it had interpolated, and none on clips that were too short for it. A training
+    that kept its last weights is right, since those frames then changed nothing.
     """
     recipe, name = stored.recipe, stored.stage.key
-    if not isinstance(recipe, Training) or not recipe.selects:
+    if not isinstance(recipe, Training) or not recipe.selects or _kept_last(stored, recipe):
         return False
     if not any(name in row.stages for row in stored.loaded.compared.values()):
         return False
@@ -60,6 +61,14 @@ def selected_on_other_frames(stored: Stored) -> bool:
     of_result = any(getattr(loss, "of", None) in (None, RESTORED) for loss in recipe.losses)
     upscales = of_result and (network.any_scale or network.scale != 1)
     return bool(recipe.drop_frames) and network.time_scale > 1 and upscales
+
+
+def _kept_last(stored: Stored, recipe: Training) -> bool:
+    """Whether a training's record shows that it ended with the weights of its last step."""
+    if not stored.entry or not (stored.output / saved_network.RECORD).is_file():
+        return False
+    kept = saved_network.read(stored.output).get("kept")
+    return kept is not None and (kept["step"], kept["blend"]) == (recipe.iterations, 1)
 
 
 def weighed_unused_clips(stored: Stored) -> bool:

@@ -65,6 +65,12 @@ def test_a_selection_on_other_frames(root):
     assert not is_wrong(root, "train@papers_edvr")
 
 
+def test_a_selection_that_kept_the_last_weights_is_right(root):
+    assert is_wrong(root, "train@papers_edvr")  # it kept the first of its two steps
+    rewrite(root / "data/trained/papers_edvr/model.json", lambda card: card["kept"].update(step=2))
+    assert not is_wrong(root, "train@papers_edvr")
+
+
 @pytest.mark.parametrize(
     ("stated", "wrong"),
     [

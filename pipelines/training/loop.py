@@ -174,13 +174,8 @@ def fit(
             updates.run(step, feeder.next_step())
             log.end_step(feeder.waited)
             regular = (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations
-            if due := checkpoint_at is not None and _has_passed(checkpoint_at, hosts):
-                checkpoint_at = None
-            if checkpoint_every is not None:
-                due |= _has_passed(saved + checkpoint_every, hosts)
-            # This raises if a loss was not finite, so it comes before anything is saved.
             is_on_host = gpu_module(device) is None
-            if regular or due or is_on_host or _has_passed(log.next_reading, hosts):
+            if regular or is_on_host or _has_passed(log.next_reading, hosts):
                 log.flush()
             if regular:
                 updates.release()
@@ -195,7 +190,12 @@ def fit(
                 ending = {"evidence": finish(step + 1, validated), "unfinished": unfinished}
                 if way := updates.describe():
                     ending["steps_ran"] = way
+            if due := checkpoint_at is not None and _has_passed(checkpoint_at, hosts):
+                checkpoint_at = None
+            if checkpoint_every is not None:
+                due |= _has_passed(saved + checkpoint_every, hosts)
             if regular or due:
+                log.flush()  # it raises if a loss was not finite, which must not be saved
                 state = _state(task, selection, step + 1) | ending
                 if changed := variables.state():
                     state["variables"] = changed

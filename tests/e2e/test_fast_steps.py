@@ -138,6 +138,7 @@ def test_a_loss_that_is_not_finite_is_explained_later_and_never_saved(call, reci
     assert isinstance(error, Diverged)
     assert "at step 7 " in str(error) and "its input lr is not finite" in str(error)
     assert logged == [1, 2, 3, 4, 5, 6, 7] and not saved and is_sound
+    assert call("with_a_damaged_sample", RECIPES[recipe], 7, 0)[2] == [1, 2, 3, 4, 5, 6, 7]
 
 
 @on_both

@@ -52,6 +52,8 @@ class StepLog:
             VSRError: a loss or its gradient was not finite.
         """
         steps, self._steps = self._steps, 0
+        if not steps:
+            return
         shared: Metrics = {}
         for step, metrics in self._updates.read():
             shared = shared or self._shared_metrics(steps)

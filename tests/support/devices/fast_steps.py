@@ -167,7 +167,7 @@ def resumed(device, kind, changes):
     return graphs.difference(_weights(rest), _weights(whole)), rest["steps_ran"]
 
 
-def with_a_damaged_sample(device, changes, step):
+def with_a_damaged_sample(device, changes, step, checkpoint_every=None):
     """Return the error, the logged steps, the checkpoints, and whether the weights stayed finite."""
     logged, saved = [], []
     chosen = training(groups=(), iterations=STEPS, validate_every=STEPS, clip_length=2, **changes)
@@ -179,6 +179,7 @@ def with_a_damaged_sample(device, changes, step):
             device=device,
             on_log=lambda step, _: logged.append(step),
             on_checkpoint=lambda step, _: saved.append(step),
+            checkpoint_every=checkpoint_every,
         )
     except Exception as error:
         is_sound = all(bool(each.isfinite().all()) for each in task.network.parameters())

@@ -30,8 +30,8 @@ Row = tuple[str, float, float, str]
 """What is compared, the seconds of the other way and of ours, and a remark."""
 
 NEEDS = {
-    "small": ("release",),
-    "published": ("release",),
+    "small": (),
+    "published": (),
     "priors": ("video",),
     "restoring": ("video", "basicsr", "weights"),
     "commands": ("footage",),

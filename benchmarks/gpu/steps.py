@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from benchmarks.gpu import turns
 from pipelines.support import checkout
 
 WITH_BASICSR = ("basicvsr", "edvr")
+_FAILED: dict[str, Any] = {"seconds": math.nan, "way": "failed"}
 _MICROBATCHES = {"sdatc": 1, "star": 2}
 """The samples at a time for the published methods whose batch fits no GPU."""
 
@@ -54,6 +56,9 @@ def rows(
     }
     results = turns.measure(named)
     for method in methods:
+        if f"{method} release" not in named:
+            alone = results.get(f"{method} ours", _FAILED)
+            yield f"a step of {method}, {size}", math.nan, alone["seconds"], alone["way"]
         for label, theirs, ours in (
             ("over the earlier release", "release", "ours"),
             ("over BasicSR", "plain", "ours"),
@@ -61,7 +66,6 @@ def rows(
             ("in bfloat16, over BasicSR with that and channels last", "tuned", "bfloat16"),
         ):
             if f"{method} {theirs}" in named:
-                failed = {"seconds": float("nan"), "way": "failed"}
-                slow, fast = (results.get(f"{method} {name}", failed) for name in (theirs, ours))
+                slow, fast = (results.get(f"{method} {name}", _FAILED) for name in (theirs, ours))
                 name = f"a step of {method}, {size}, {label}"
                 yield name, slow["seconds"], fast["seconds"], fast["way"]

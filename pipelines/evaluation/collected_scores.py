@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pyarrow.parquet as pq
 
-from pipelines.evaluation import metrics, results, versions
+from pipelines.evaluation import metrics, packages, results
 from pipelines.evaluation import protocols as registry
 from pipelines.evaluation.pair_scores import ClipResult
 from pipelines.evaluation.pictures import HALLUCINATION_MAP
@@ -107,7 +107,7 @@ class KnownScores:
         # `results.gap_note` begins like this if the metric left frames out.
         has_gaps = any(note.startswith(f"{name} (") for note in result.notes)
         is_complete = name in result.lead.metrics and not is_of_whole_set and not has_gaps
-        return is_complete and versions.is_installed(name, result.measured_with)
+        return is_complete and packages.is_installed(name, result.measured_with)
 
     def add(self, scored: ClipResult, names: Sequence[str]) -> None:
         """Record the scores of the metrics `names` for a newly scored clip, and its sample files.
@@ -115,7 +115,7 @@ class KnownScores:
         The versions of the metrics' packages are added to the `details` in `scored`.
         """
         for score in scored.scores:
-            for name, package in versions.of_packages(score.values).items():
+            for name, package in packages.of_packages(score.values).items():
                 score.details[name] = score.details.get(name, {}) | package
         self._sources[scored.clip] |= dict.fromkeys(names, scored.scores)
         self._pictures[scored.clip] = self._pictures.get(scored.clip, {}) | scored.pictures

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from importlib import metadata
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -21,37 +20,11 @@ Tools = Mapping[str, Mapping[str, str]]
 OTHER_VERSION = "it comes from"
 """Begins each reason of `behind`."""
 
-_PACKAGE = "package"
-_VERSIONS = (_PACKAGE, "ffmpeg")
+PACKAGE = "package"
+_VERSIONS = (PACKAGE, "ffmpeg")
 """The keys of `Tools` that hold a version."""
 _AND = " and "
 """Joins the versions of a result that mixes several."""
-
-_PACKAGES = {"lpips": "torchmetrics", "dists": "torchmetrics", "fid": "torch-fidelity"}
-"""The package with the code or the weights of each metric, by the first word of its name."""
-
-
-def of_packages(names: Iterable[str]) -> dict[str, dict[str, str]]:
-    """Return the third-party package that computes each of the metrics `names`, with its version.
-
-    An entry looks like `{"lpips": {"package": "torchmetrics 1.4.0"}}`. Metrics that the project or
-    the user's own code computes have none.
-    """
-    from pipelines.evaluation import metrics  # slow to import, and loading results needs none
-
-    tools = {}
-    for name in names:
-        extra = metrics.get(name).extra
-        package = metrics.EXTRAS[extra] if extra else _PACKAGES.get(name.partition("_")[0])
-        if package and name in metrics.METRICS:
-            tools[name] = {_PACKAGE: f"{package} {metadata.version(package)}"}
-    return tools
-
-
-def is_installed(metric: str, tools: Tools) -> bool:
-    """Whether the package that computed a metric, according to `tools`, has that version here."""
-    recorded = tools.get(metric, {}).get(_PACKAGE)
-    return recorded is None or recorded == of_packages([metric]).get(metric, {}).get(_PACKAGE)
 
 
 def behind(result: Result, rivals: Sequence[Result]) -> dict[str, str]:
@@ -65,7 +38,7 @@ def behind(result: Result, rivals: Sequence[Result]) -> dict[str, str]:
             newest = max(details.get(key, "").split(_AND), key=_numbers)
             own = result.measured_with.get(metric, {}).get(key, newest)
             if own != newest:
-                tool = "" if key == _PACKAGE else f"{key} "
+                tool = "" if key == PACKAGE else f"{key} "
                 stage = f"score@{result.method}-{result.corpus}-{result.degradation}"
                 reasons[metric] = (
                     f"{OTHER_VERSION} {tool}{own}, and other scores from {newest}, so run "
@@ -104,6 +77,6 @@ def mixed_metrics(results: Iterable[Result]) -> list[str]:
     for metric, details in merge(result.measured_with for result in results).items():
         for key in _VERSIONS:
             if _AND in details.get(key, ""):
-                tool = "" if key == _PACKAGE else f"{key} "
+                tool = "" if key == PACKAGE else f"{key} "
                 sentences.append(f"{metric} mixes the values of {tool}{details[key]}")
     return sentences

@@ -4,7 +4,7 @@ from importlib import metadata
 
 from pipelines.clips.encoders import mixed_encoders
 from pipelines.clips.store import Clip, ClipAttributes
-from pipelines.evaluation import versions
+from pipelines.evaluation import packages, versions
 from pipelines.evaluation.collected_scores import KnownScores
 from pipelines.evaluation.results import Result
 from tests.support import fabricated
@@ -45,7 +45,7 @@ def test_only_scores_of_the_installed_version_are_reused(tmp_path):
     fabricated.result(folder, "one", "bicubic", 0, ["lpips_alex"])
     older = {"lpips_alex": {"package": "torchmetrics 0.1"}}
     clip = fabricated.CLIPS[0]
-    for tools, is_reused in (versions.of_packages(["lpips_alex"]), True), (older, False):
+    for tools, is_reused in (packages.of_packages(["lpips_alex"]), True), (older, False):
         fabricated.change(tmp_path, "one", "bi_x4", measured_with=tools)
         known = KnownScores(["y", "rgb"], ["psnr", "lpips_alex"], [])
         known.add_earlier(folder, [clip])
@@ -53,6 +53,6 @@ def test_only_scores_of_the_installed_version_are_reused(tmp_path):
 
 
 def test_only_metrics_of_other_packages_record_a_version():
-    assert versions.of_packages(["psnr", "lpips_alex"]) == {
+    assert packages.of_packages(["psnr", "lpips_alex"]) == {
         "lpips_alex": {"package": f"torchmetrics {metadata.version('torchmetrics')}"}
     }

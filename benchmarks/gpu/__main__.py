@@ -115,7 +115,7 @@ if __name__ == "__main__":
     parser.add_argument("--sam", type=Path, help="a folder with SAM 2.1 tiny")
     parser.add_argument("--methods", nargs="+", choices=tasks.METHODS, default=tasks.METHODS)
     parser.add_argument(
-        "--together", type=int, default=1, help="the methods that warm up and compile at once"
+        "--together", type=int, default=1, help="the methods that are on the GPU at once"
     )
     chosen = parser.parse_args()
     if not torch.cuda.is_available():

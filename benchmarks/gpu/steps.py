@@ -54,7 +54,7 @@ def rows(
         for method in methods
         for name, case in cases(method, size, stores, release, basicsr).items()
     }
-    results = turns.measure(named)
+    results = turns.measure(named, in_turn=size == "published")
     for method in methods:
         if f"{method} release" not in named:
             alone = results.get(f"{method} ours", _FAILED)

@@ -23,15 +23,21 @@ class Case(NamedTuple):
     code: Path
 
 
-def measure(cases: Mapping[str, Case]) -> dict[str, dict[str, Any]]:
+def measure(cases: Mapping[str, Case], in_turn: bool) -> dict[str, dict[str, Any]]:
     """Run the cases together, and return what each has passed to `finish`.
 
+    With `in_turn` they also warm up one by one, for trainings that time their options meanwhile.
     A case that fails prints its error, and has no result.
     """
     results = {}
     with ExitStack() as stack:
-        running = {name: stack.enter_context(_start(case)) for name, case in cases.items()}
-        ready = [name for name, process in running.items() if _read(process, _READY) is not None]
+        running, ready = {}, []
+        for name, case in cases.items():
+            running[name] = stack.enter_context(_start(case))
+            if in_turn and _read(running[name], _READY):
+                ready.append(name)
+        if not in_turn:
+            ready = [name for name, process in running.items() if _read(process, _READY)]
         for name in ready:
             printed, _ = running[name].communicate("\n")
             if _RESULT in printed:

@@ -75,7 +75,10 @@ class ModulatedDeformConv(nn.Module, OwnInitialisation):
         use_operator = (
             x.device.type != "cpu" or torch.compiler.is_exporting()
         )  # ONNX has the operator
-        if use_operator:
+        if x.is_cuda and not torch.compiler.is_exporting():
+            # The operator's kernels ignore the current stream, so a CUDA graph would leave them out.
+            convolve = by_grid
+        elif use_operator:
             convolve = by_operator
         elif sampling.fits(*tensors, groups=self.groups):
             convolve = by_gather

@@ -11,6 +11,7 @@ import torch
 
 from benchmarks.gpu import tasks
 from pipelines.support.errors import Diverged
+from pipelines.support.machine import graphs
 from tests.support.processes import context
 
 pytestmark = pytest.mark.slow
@@ -104,6 +105,20 @@ def test_a_users_network_is_replayed_only_if_that_changes_nothing(call, device, 
     way, apart, losses = call("beside_plain", habit, {})
     assert (way.startswith("not as") and reason in way) if reason else way == GRAPH
     assert_alike(device, apart, losses)
+
+
+@on_gpu
+def test_a_deformable_convolution_is_replayed(call, device):
+    way, apart, losses = call("beside_plain", "edvr_m", {"clip_length": 3})
+    assert way == GRAPH
+    assert_alike(device, apart, losses)
+
+
+def test_one_small_wrong_gradient_fails_a_proof():
+    right = [torch.ones(1000), torch.full((3,), 1e-3)]
+    wrong = [torch.ones(1000), torch.zeros(3)]
+    assert graphs.difference(wrong, right) < graphs.TOLERANCE
+    assert graphs.worst_part(wrong, right) > 0.9 and graphs.worst_part(right, right) == 0
 
 
 @on_gpu

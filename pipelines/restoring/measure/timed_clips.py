@@ -60,4 +60,7 @@ def random_priors(kind: kinds.Kind, clip: Footage) -> Iterator[np.ndarray]:
     """Yield a random stand-in (C, h, w) for each frame's prior; values do not affect the speed."""
     rng = np.random.default_rng(0)
     for _ in clip.frames:
-        yield rng.integers(0, 2, kind.shape(*clip.lr)).astype(kind.dtype)
+        planes = rng.integers(0, 2, kind.shape(*clip.lr)).astype(kind.dtype)
+        if planes.dtype == bool:
+            planes[1:] = False  # dozens of masks on each pixel make a recurrent network overflow
+        yield planes

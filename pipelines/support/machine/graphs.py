@@ -32,6 +32,9 @@ TOLERANCE = 0.02
 
 Two plain runs differ too, since CUDA sums in no fixed order and half precision magnifies that.
 """
+_PART = 0.1
+"""The weight of `worst_part`: a single tensor may differ by ten times the `TOLERANCE`."""
+_NEGLIGIBLE = 1e-6
 SLOWEST = 0.95
 """A graph is kept if it takes at most this share of the plain time."""
 _BUSY = 0.3
@@ -158,9 +161,10 @@ class Replayed[Result]:
         with self._undone():
             graph = self._capture(arguments)
         with self._undone():
-            deviation = difference(graph.replay([]), expected)
+            found = graph.replay([])
+            deviation = max(difference(found, expected), _PART * worst_part(found, expected))
         if not deviation <= TOLERANCE:
-            raise NotReplayable(f"a graph's result differs by {deviation:.1%}")
+            raise NotReplayable("a graph's result differs from the plain one")
         with self._undone():  # the first replay was slower, as it sent the graph to the device
             _, seconds = timed(partial(graph.replay, []), self._device)
         if seconds > SLOWEST * self.seconds:
@@ -317,6 +321,20 @@ def difference(found: object, expected: object) -> float:
         return math.inf
     distance = _norm([one - other for one, other in zip(ours, theirs, strict=True)])
     return distance and distance / max(_norm(theirs), 1e-30)
+
+
+def worst_part(found: object, expected: object) -> float:
+    """Return the largest relative distance of any one tensor of two results.
+
+    A graph that lacks a kernel may spoil only a few small gradients, which `difference` overlooks.
+    A tensor that is negligible beside the whole result, and so mostly rounding, counts less.
+    """
+    ours, theirs = _tensors(found), _tensors(expected)
+    if not theirs or [each.shape for each in ours] != [each.shape for each in theirs]:
+        return 0.0  # `difference` reports other shapes
+    distances = torch.stack(torch._foreach_norm(torch._foreach_sub(ours, theirs)))
+    sizes = torch.stack(torch._foreach_norm(theirs))
+    return float((distances / (sizes + _NEGLIGIBLE * sizes.max() + 1e-30)).max())
 
 
 def _tensors(result: object) -> list[Tensor]:

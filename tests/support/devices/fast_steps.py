@@ -53,12 +53,14 @@ class Noise:
 
     scale, time_scale, views = 4, 1, []
 
-    def __init__(self, damaged=None):
-        self.damaged = damaged
+    def __init__(self, damaged=None, frames=2):
+        self.damaged, self.frames = damaged, frames
 
     def batch(self, step, indices, device):
         clips = [
-            torch.rand(2, 3, 32, 32, generator=torch.Generator().manual_seed(100 * step + index))
+            torch.rand(
+                self.frames, 3, 32, 32, generator=torch.Generator().manual_seed(100 * step + index)
+            )
             for index in indices
         ]
         hr = torch.stack(clips)
@@ -119,7 +121,7 @@ def _network(kind):
 def _fit(device, kind, changes, damaged=None, **options):
     recipe = {"groups": (), "iterations": STEPS, "validate_every": STEPS, "batch": 3}
     chosen = training(**recipe | {"clip_length": 2} | changes)
-    task = Restoration(_network(kind), chosen, Noise(damaged))
+    task = Restoration(_network(kind), chosen, Noise(damaged, chosen.clip_length))
     return loop.fit(task, chosen, device=device, **options)
 
 

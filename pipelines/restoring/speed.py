@@ -23,7 +23,8 @@ from pipelines.support.errors import VSRError, unknown
 from pipelines.support.machine.cuda import without_tf32
 
 Precision = Literal["float32", "tf32", "bfloat16", "float16"]
-_AUTOCAST = {"bfloat16": torch.bfloat16, "float16": torch.float16}
+AUTOCAST = {"bfloat16": torch.bfloat16, "float16": torch.float16}
+"""The dtype of each precision that runs under autocast."""
 
 
 @dataclass(frozen=True)
@@ -204,7 +205,7 @@ def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
         VSRError: this machine cannot compile the network, or the device lacks the precision or an
             operator.
     """
-    dtype = _AUTOCAST.get(speed.precision)
+    dtype = AUTOCAST.get(speed.precision)
     autocast = torch.autocast(torch.device(device).type, dtype, enabled=dtype is not None)
     with (
         apple_errors(),

@@ -22,6 +22,7 @@ from pipelines.degradations.draw import hr_frames_needed
 from pipelines.params import Training
 from pipelines.params.optimisation import OwnLoss
 from pipelines.restoring.compilation import compile_parts
+from pipelines.restoring.speed import AUTOCAST
 from pipelines.support.console.notes import Note, listed
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
@@ -40,7 +41,6 @@ from pipelines.training.objectives.objective import RESTORED, float_outputs
 from pipelines.training.objectives.own_loss import OwnLossFunction
 from pipelines.training.optimisation import groups
 from pipelines.training.recompute import recompute
-from pipelines.training.steps.passes import AUTOCAST
 
 DISCRIMINATOR = "discriminator"
 

@@ -14,14 +14,12 @@ import torch
 from torch import Tensor
 
 from pipelines.params import Precision
+from pipelines.restoring.speed import AUTOCAST
 from pipelines.support.machine import graphs
 from pipelines.training.batches.batch import Batch
 from pipelines.training.learners import Backward, Learner
 from pipelines.training.task_protocol import Task
 from pipelines.training.variables import OwnVariables
-
-AUTOCAST: dict[Precision, torch.dtype] = {"bfloat16": torch.bfloat16, "float16": torch.float16}
-"""The dtype of each precision that runs under autocast."""
 
 
 class Passes:

@@ -29,7 +29,7 @@ PIXEL = 3e-7
 PARAMETER = 5e-11
 """Seconds per network parameter and LR pixel to run a network."""
 _LIGHT_SECONDS = 60
-"""Work that takes one core no longer needs so little of a GPU's memory that it can share it."""
+"""Work of at most so many seconds on one core needs little memory, and may share a GPU."""
 
 
 @dataclass(frozen=True)

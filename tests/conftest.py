@@ -22,7 +22,7 @@ from pipelines.clips.store import Store
 from pipelines.runtime.processes import descendants
 from pipelines.support.console import logs
 from pipelines.support.disk import files
-from pipelines.support.machine.cpu import freeze_objects, prepare_process
+from pipelines.support.machine.cpu import collect_rarely, freeze_objects, prepare_process
 from tests.support import moving
 
 if TYPE_CHECKING:  # importing torch takes seconds
@@ -49,6 +49,7 @@ if not _TOKEN.exists():
     _TOKEN.write_text(secrets.token_hex(32))
 
 prepare_process()
+collect_rarely()
 logs.configure()
 
 for number, handler in (

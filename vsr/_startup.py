@@ -42,6 +42,9 @@ def in_workspace() -> None:
         return
     sys.path.sort(key=_shadows)  # the user's own stages keep their `PYTHONPATH`
     try:
+        from pipelines.support.machine.cpu import collect_rarely
+
+        collect_rarely()
         if {"repro", "run", "exec-run"}.intersection(words):
             from pipelines.runtime.shortcuts import dvc_record
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from pipelines.support import settings
 from pipelines.support.console import logs
 from pipelines.support.console.exits import translate_errors
+from pipelines.support.machine.cpu import collect_rarely
 from pipelines.support.machine.system import require_posix
 
 if TYPE_CHECKING:
@@ -56,6 +57,8 @@ def _run() -> None:
 
     if _POSIX_ONLY.intersection(sys.argv[1:2]) and "--help" not in sys.argv:
         require_posix(f"`vsr {sys.argv[1]}`")
+    if (_POSIX_ONLY - {"tune"}).intersection(sys.argv[1:2]):
+        collect_rarely()
     # `doctor` reports this check with its others, and `migrate` fixes what it finds.
     if sys.argv[1:2] not in (["doctor"], ["migrate"]):
         checkout.check()

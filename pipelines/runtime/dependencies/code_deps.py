@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pipelines.graph.registry import kind_of_module
 from pipelines.params import Choice, Profile, Step
-from pipelines.runtime.dependencies.imports import file_of, follow
+from pipelines.runtime.dependencies.imports import file_of, follow, once
 
 PARALLAX = "pipelines.clips.synthetic"
 DEGRADATIONS = "pipelines.degradations"
@@ -113,10 +113,10 @@ def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
 
 def of_network(name: str, code: Path, own: Path | None = None) -> dict[str, Path]:
     """The source files of a network by module name. `own` is the folder of the user's networks."""
-    files = follow(f"models.{name}", code, own=own) | follow("models.checkpoints", code)
+    files = follow(f"models.{name}", code, own=own) | once(follow, "models.checkpoints", code)
     for module in list(files):  # `use_native` imports fused blocks by name
         if file_of(fused := f"models.native.blocks.{module.rpartition('.')[2]}", code):
-            files |= follow(fused, code)
+            files |= once(follow, fused, code)
     return dict(sorted(files.items()))
 
 

@@ -23,7 +23,7 @@ from pipelines.own_code import observed
 from pipelines.params.base import is_path
 from pipelines.runtime.dependencies import code_deps, imports, named_files, of_own_code, used_files
 from pipelines.support import checkout
-from pipelines.support.disk import atomic, digests
+from pipelines.support.disk import atomic, digests, downloads
 from pipelines.support.errors import VSRError
 from pipelines.support.importing import snapshot, user_code
 
@@ -42,8 +42,20 @@ _checked: dict[object, tuple[dict[Path, bytes], dict[str, str]]] = {}
 
 
 def recall(root: Path) -> None:
-    """Load a workspace's saved analyses of source files, which saves parsing them."""
-    imports.recall(root / _ANALYSES)
+    """Load a workspace's saved analyses of source files, which saves seconds of parsing.
+
+    A new workspace begins with those that the last new one has left in the user's cache.
+    """
+    saved = root / _ANALYSES
+    imports.recall(saved if saved.is_file() else downloads.cache() / _ANALYSES.name)
+
+
+def _remember(root: Path) -> None:
+    if not (root / _ANALYSES).is_file():
+        shared = downloads.cache() / _ANALYSES.name
+        with suppress(OSError), filelock.FileLock(f"{shared}.lock"):  # it may be read-only
+            imports.remember(shared)
+    imports.remember(root / _ANALYSES)
 
 
 def of(path: Path, root: Path) -> dict[str, str]:
@@ -363,8 +375,7 @@ def _hash_files(
     for module, file in files.items():
         if file.suffix == ".py":
             code = imports.analyse(module, file)
-            is_own = file.is_relative_to(root / checkout.NETWORKS)
-            digest = code.digest if with_wording or is_own else code.without_wording
+            digest = code.digest if with_wording or _is_own(file, root) else code.without_wording
         else:
             digest = of_own_code.digest_of_text_file(file)
         if digest:  # a file without code has none
@@ -373,9 +384,13 @@ def _hash_files(
 
 
 @cache
+def _is_own(file: Path, root: Path) -> bool:
+    return file.is_relative_to(root / checkout.NETWORKS)
+
+
+@cache
 def _relative(file: Path, root: Path) -> str:
-    is_own = file.is_relative_to(root / checkout.NETWORKS)
-    return file.relative_to(root if is_own else checkout.CODE).as_posix()
+    return file.relative_to(root if _is_own(file, root) else checkout.CODE).as_posix()
 
 
 @imports.snapshot()
@@ -430,7 +445,7 @@ def write(root: Path) -> list[Path]:
                 atomic.write(root / path, wanted[path], durable=False)
             else:
                 (root / path).unlink()
-        imports.remember(root / _ANALYSES)
+        _remember(root)
     return changed
 
 

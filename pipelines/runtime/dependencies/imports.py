@@ -176,4 +176,5 @@ def _saved(path: Path, written: int) -> dict[str, Syntax]:
 def remember(path: Path) -> None:
     """Save the file analyses that this process has used as JSON, for `recall` to load."""
     path.parent.mkdir(exist_ok=True)
-    atomic.write(path, json.dumps({key: _analysed[key] for key in sorted(_used)}).encode())
+    saved = json.dumps({key: _analysed[key] for key in sorted(_used)})
+    atomic.write(path, saved.encode(), durable=False)

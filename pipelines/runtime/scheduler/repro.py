@@ -149,7 +149,7 @@ def repro(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
         if not dry and (todo or reported):  # its imports take longer than a run with nothing to do
-            _start_fork_server(stack)
+            _start_fork_server(stack, todo)
         # With an unknown version of DVC, each stage is only pulled when its turn comes. It is then
         # unknown which stages will run, and so need their weights.
         todo_is_final = not pull or remote.usable()
@@ -210,7 +210,7 @@ def repro(
         if settings.IN_PROCESS.get():
             jobs = jobs or 1
         elif not os.environ.get("RAY_ADDRESS"):
-            stack.enter_context(_cluster(todo))
+            stack.enter_context(cluster.connect())  # which all stages share
         jobs = jobs or _room(loaded, todo)
         environment = _environment(jobs) | {
             settings.REFRESHED.name: str(root),
@@ -251,10 +251,12 @@ def repro(
     return not failed
 
 
-def _start_fork_server(stack: ExitStack) -> None:
-    """Run the fork server until `stack` is closed, unless it is running."""
+def _start_fork_server(stack: ExitStack, stages: Iterable[str] = ()) -> None:
+    """Run the fork server until `stack` is closed, with the imports that these stages need."""
     stack.enter_context(forked_workers())
     preload(STAGE_MODULES)
+    if any(kind.unit is Unit.TRAINING or kind.runs_alone for kind in map(kind_of, stages)):
+        preload(TRAINING_MODULES)
 
 
 def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:
@@ -355,15 +357,6 @@ def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
     )
 
 
-@contextmanager
-def _cluster(stages: Iterable[str]) -> Iterator[None]:
-    """Run one local Ray cluster, which all stages share, for the duration of the block."""
-    from pipelines.runtime.ray.cluster import connect
-
-    if any(kind.unit is Unit.TRAINING or kind.runs_alone for kind in map(kind_of, stages)):
-        preload(TRAINING_MODULES)
-    with connect():
-        yield
 
 
 class _Selection(NamedTuple):

@@ -26,22 +26,27 @@ def install() -> None:
         param.read_param_file = _read_from_memory
 
 
+def parse(fs: Any, path: str) -> Any:
+    """The values of a params file, which is parsed again only if its bytes have changed."""
+    # By content: an edit while a command runs must be seen, whatever the file's time says.
+    content = fs.read_bytes(path)
+    if path not in _parsed or _parsed[path][0] != content:
+        _parsed[path] = content, load_path(path, fs)
+    return _parsed[path][1]
+
+
 def _read_from_memory(
     fs: Any, path: str, key_paths: list[str] | None = None, flatten: bool = False, **options: Any
 ) -> Any:
-    """Replaces DVC's `read_param_file`, and parses a file again only if its bytes have changed.
+    """Replaces DVC's `read_param_file`.
 
     It handles the calls that DVC makes for a stage's params, and passes all others on to DVC.
     """
     if options or not key_paths or not flatten:
         return _read_param_file(fs, path, key_paths, flatten, **options)
-    # By content: an edit while a command runs must be seen, whatever the file's time says.
-    content = fs.read_bytes(path)
-    if path not in _parsed or _parsed[path][0] != content:
-        _parsed[path] = content, load_path(path, fs)
-    values = {}
+    tree, values = parse(fs, path), {}
     for key_path in key_paths:
-        value = _parsed[path][1]
+        value = tree
         for key in key_path.split("."):
             if not isinstance(value, dict) or key not in value:
                 # It may be a pattern or an index of a list, which DVC understands too.

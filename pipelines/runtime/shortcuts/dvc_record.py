@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from pipelines.runtime import shortcuts
-from pipelines.support import settings
+from pipelines.support import layout, settings
 from pipelines.support.disk import digests
 from pipelines.support.patching import replaced, with_items
 
@@ -55,8 +55,6 @@ def install() -> None:
     from dvc.stage import PipelineStage
     from dvc.utils.serialize import load_yaml
 
-    from pipelines.graph.run import CODE
-
     run, save = PipelineStage.run, PipelineStage.save
 
     def run_and_listen(stage: Any, *arguments: Any, **options: Any) -> None:
@@ -64,7 +62,7 @@ def install() -> None:
             file = f"{folder}/stage.yaml"
             with with_items(os.environ, {settings.RAN_WITH.name: file}):
                 run(stage, *arguments, **options)
-        if any(out.def_path == CODE.as_posix() for out in stage.outs):
+        if any(out.def_path == layout.CODE for out in stage.outs):
             os.environ[settings.CODE_IS_FRESH.name] = "1"
 
     def save_as_run(stage: Any, *arguments: Any, **options: Any) -> None:

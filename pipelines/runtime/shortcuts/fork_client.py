@@ -44,11 +44,13 @@ def request_process(arguments: list[str]) -> socket.socket | None:
 
 
 def server_for(arguments: list[str]) -> str:
-    """Name the server of a stage's workspace or of a worker's Ray job; empty for the main one."""
+    """Name the server of a workspace or of a worker's Ray job; empty for the main one."""
     if arguments[:1] != ["-m"]:
         job = os.environ.get("RAY_JOB_ID", "")  # it is unique only within one cluster
         return job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
-    if len(arguments) < 2 or not arguments[1].startswith("stages."):
+    # Another DVC pipeline has no recipes, and nothing to warm up for.
+    ours = ("stages.", "pipelines.runtime.") if os.path.isdir("recipes") else "stages."
+    if len(arguments) < 2 or not arguments[1].startswith(ours):
         return ""
     import hashlib
 

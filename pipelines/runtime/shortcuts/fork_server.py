@@ -7,8 +7,8 @@ It forks two kinds of further servers on demand:
 
 - Ray reads settings and the job's id from the environment at import. So each job has a server that
   has imported Ray, and forks the job's workers.
-- Each workspace has a server that has run `warm_up.py` there, and forks its stages. It ends when a
-  module that it has imported is edited, so each stage runs the current code.
+- Each workspace has a server that has run `warm_up.py` there, and forks its stages and their
+  DVC. It ends when a module that it has imported is edited, so each stage runs the current code.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from PIL import Image
 from pipelines import params
 from pipelines.runtime.dependencies import fingerprints, imports
 from pipelines.runtime.repository import repository
-from pipelines.runtime.shortcuts import dvc_stage
+from pipelines.runtime.shortcuts import dvc_params, dvc_stage
 
 _STAGES = ("adopt", "degrade", "measure", "restore", "score", "evaluation.score_clips")
 """The modules of the stages of which a study has many. None imports Ray, which reads its settings
@@ -52,6 +52,8 @@ def prepare() -> None:
     try:  # DVC compiles its schemas and its grammar at their first use
         for dependency in dvc_stage.defined_stage("report", params.ROOT).params:
             dependency.read_params()
+        for file in params.FILES.values():
+            dvc_params.parse(repository(params.ROOT).fs, str(params.ROOT / file))
     finally:
         repository(params.ROOT).close()
         repository.cache_clear()

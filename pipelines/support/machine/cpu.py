@@ -71,6 +71,11 @@ def importing_torch() -> Iterator[None]:
         gc.enable()
 
 
+def collect_rarely() -> None:
+    """Make garbage collection rare, in a process that holds no frames and mostly imports or parses."""
+    gc.set_threshold(100_000)
+
+
 def freeze_objects() -> None:
     """Exempt all existing objects from garbage collection."""
     gc.freeze()

@@ -1,8 +1,5 @@
 # Ada-VSR's claims, on its networks at a quarter of their width; for two cores
 #
-# Adaptation to the test clip helps a little, and meta-training adds nothing measurable. The gain from adaptation is significant on Vid4
-# (+0.20 dB), but not on the twelve scenes alone (+0.14 dB).
-#
 # Ada-VSR has a spatial and a temporal network, here with 16 channels each. They are first trained together under bicubic downscaling. Two
 # trainings continue from that checkpoint, on the same blurs and for the same number of steps. One is meta-training with first-order
 # gradients, and the other is ordinary supervised training.

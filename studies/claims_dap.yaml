@@ -1,11 +1,7 @@
 # DAP's claims, on DAP at half its width; for two cores
 #
-# Both published claims are confirmed, at less than a quarter of their published effects. On Vid4 alone, the offsets give +0.23 dB, and the
-# second claim (four samples beat one) is not significant.
-#
-# The attention weights themselves add nothing measurable. The second claim changes two things at once: it adds attention, and it raises the
-# number of samples. The third claim isolates the attention, because its control is trained with the plain mean of four samples (the option
-# `uniform`).
+# The second claim changes two things at once: it adds attention, and it raises the number of samples. The third claim isolates the
+# attention, because its control is trained with the plain mean of four samples (the option `uniform`).
 #
 # The network has the published depth, but 32 channels instead of 64, and three pyramid levels. Unlike the shipped `dap_lite`, it gets no
 # help from Lucas-Kanade flow. From random weights, its offsets stay at zero for hundreds of steps. The option `aided` therefore adds three

@@ -1,8 +1,5 @@
 # DCGU's claims, with a cosine search and heads that hold beyond ×4; for two cores
 #
-# Our DCGU lies between Meta-SR and LTE at ×4, in quality and in cost. None of its verdicts survives Holm's correction, which allows for
-# testing several claims at once.
-#
 # The study compares three upsampling heads for any scale. The backbone is BasicVSR++, as in the paper's tables, but it has 16 channels
 # instead of 64 and takes its flow from DIS. Each head is the only upsampler of its network, which is trained from scratch on the scales 1
 # to 4. DCGU filters 3×3 LR neighbours, as Meta-SR does. LTE sees 4×4 neighbours, and also mixes channels.
@@ -16,16 +13,11 @@
 # - `damping: 0.7`. In inference, the backbone's recurrent state is multiplied by this factor from the sixth frame on. Otherwise the state
 #   of a network that was trained on short clips keeps growing. The factor was chosen on validation clips.
 #
-# The configurations at the paper's size train on longer clips, and set only the first two options. The study `claims_dcgu` trains on
-# smaller crops and without the three options; its results are not in docs/systems.md.
+# The configurations at the paper's size train on longer clips, and set only the first two options. The study `claims_dcgu` trains the
+# weights `basicvsr_plusplus_dcgu_collage`, on smaller crops and without the three options.
 #
-# `python -m benchmarks.quality.dcgu` checks that the parts of a trained DCGU work. For the first seed, on Vid4, it finds:
-#
-# - Upscaling directly by 8 is 0.006 dB better than upscaling by 4 and resizing the result. Without the low-pass filter, it is 0.002 dB
-#   worse.
-# - Restoring a whole clip at once is 0.05 dB better than restoring five frames at a time (−0.01 to +0.16, depending on the clip). So the
-#   state does not drift.
-# - The global search finds similar patches. For the median patch, only 1.4 % of the frame's patches are more similar to it than its match.
+# `python -m benchmarks.quality.dcgu` checks a trained DCGU: its gain at ×8, the drift of its state, and the matches of its search.
+# With the shipped weights on Vid4, upscaling directly by 8 is hardly better than upscaling by 4 and resizing.
 
 corpora:
   collage_short: {kind: collage, source: data/code/parallax.json, seed: 10, height: 192, width: 192, frames: 8, soft: 0.1, restless: 0.15,

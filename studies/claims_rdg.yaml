@@ -1,11 +1,7 @@
 # RDG's claims, on RDG-S and SAFMN at their published sizes; for two cores
 #
-# RDG-S beats bicubic by 1.0 dB on clips from our renderer, and by 0.8 dB on a shot from Blender. But this short training makes little use
-# of depth, normals and albedo. The authors' pretrained weights do use their buffers.
-#
-# RDG-S and SAFMN have their published sizes. `collage` has no G-buffers, so they are trained on `parallax`, the synthetic 3D scenes of our
-# own renderer. These are rendered with noise in the lighting, but none in the buffers. The control keeps all layers and the motion vectors,
-# and gets zeros for depth, normals and albedo.
+# `collage` has no G-buffers, so both are trained on `parallax`, the synthetic 3D scenes of our own renderer. These are rendered with noise
+# in the lighting, but none in the buffers. The control keeps all layers and the motion vectors, and gets zeros for depth, normals and albedo.
 #
 # There are two test sets: `path_traced` has 18 clips from our renderer, and `blender` is one shot rendered by Blender's Cycles.
 #

@@ -1,15 +1,13 @@
 # SDATC's claims, on a small denoiser and autoencoder without Stable Diffusion's weights; for two cores
 #
-# Neither the compression-aware prompts nor the temporal attention module (STAM) made a measurable difference. The network is `sdatc_mini`,
-# which lacks the pretrained Stable Diffusion. It is used here without controllable feature warping (CFW).
+# The network is `sdatc_mini`, here without controllable feature warping (CFW).
 #
 # SDATC is trained in two stages: first the denoiser, and then the modules of the decoder.
 #
-# - The prompts are tested in the first stage. The CRF varies from clip to clip (`crf_mixed_x4`), so that the prompts have different
-#   strengths of compression to distinguish. With or without the prompts, this stage beats bicubic by only 0.4 dB on Vid4 and 0.1 dB on the
-#   scenes.
-# - STAM is tested in the second stage, where both trainings start from the same denoiser. With or without STAM, this stage has a higher
-#   warping error than bicubic.
+# - The compression-aware prompts are tested in the first stage, which barely beats bicubic. The CRF varies from clip to clip
+#   (`crf_mixed_x4`), so that the prompts have different strengths of compression to distinguish.
+# - The temporal attention module (STAM) is tested in the second stage, where both trainings start from the same denoiser. With or without
+#   STAM, this stage has a higher warping error than bicubic.
 
 corpora:
   collage_few: {kind: collage, source: data/code/parallax.json, seed: 11, height: 192, width: 192, frames: 6, soft: 0.1, restless: 0.15,

@@ -1,7 +1,6 @@
 # SEEM's claims, on a small BasicVSR with SAM 2.1's masks; for two cores
 #
-# Neither SEEM's modules nor SAM's masks made a difference beyond 0.05 dB. SEEM and its backbone both beat bicubic by 1.6 dB on Vid4. The
-# experiment is much smaller than the paper's: SEEM's channel attention has one hidden unit, the training has only 150 clips, and SAM
+# The experiment is much smaller than the paper's: SEEM's channel attention has one hidden unit, the training has only 150 clips, and SAM
 # segments their 80×80 frames from a 6×6 grid of points.
 #
 # The backbone is a BasicVSR with 24 channels and 5 blocks, and takes its flow from DIS. All trainings start from one trained backbone, and

@@ -1,7 +1,6 @@
 # STAR's claim, on a small denoiser and autoencoder without the pretrained video model; for two cores
 #
-# The frequency loss made no measurable difference, but neither network beats bicubic's 23.8 dB, so the loss had little to improve. The
-# network is `star_mini`, which lacks the paper's main idea, the pretrained video model.
+# The network is `star_mini`. It does not beat bicubic, so the frequency loss has little to improve.
 #
 # The frequency loss is computed on decoded frames, as in the paper. Its weight is 100 instead of 0.01, because 100 scored best on
 # validation clips. All seeds share one autoencoder, whose 1,500 training steps are included in the steps that docs/systems.md gives.

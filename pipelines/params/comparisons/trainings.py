@@ -11,7 +11,7 @@ from typing import Any
 from pipelines.params.comparisons.generated import Generated
 from pipelines.params.comparisons.schema import PAPERS, ComparedMethod, Comparison
 from pipelines.params.comparisons.table import Needs, Stage, table
-from pipelines.params.methods import IN_STEP, SCRATCH
+from pipelines.params.methods import IN_STEP, SCRATCH, Profile
 from pipelines.params.priors import NO_PRIOR, names_in
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
@@ -51,13 +51,14 @@ class Trainings:
         The last is called `name`. It is tested under the degradations `tested`.
 
         Raises:
-            VSRError: the method is unknown, has more stages than steps, or a name is taken.
+            VSRError: the method is unknown, has more stages than steps, or does not fit the
+                comparison's clips, or a name is taken.
         """
         stages = self._needs.stages
         names = [*(f"{name}_stage{number}" for number in range(1, len(stages))), name]
         start = self._first_start()
         for index, stage in enumerate(stages):
-            entry = {
+            entry: dict[str, Any] = {
                 "method": stage.method,
                 "profile": stage.profile,
                 "corpus": self.corpora,
@@ -70,15 +71,42 @@ class Trainings:
                 entry["tested_under"] = []
             elif self.comparison.train == "each":  # else other suites may test it under more
                 entry["tested_under"] = tested
-            recipe = self.generated.profile(stage.method, stage.profile).training
+            profile = self.generated.profile(stage.method, stage.profile)
+            recipe = profile.training
             if self.comparison.training != PAPERS or recipe is None:
                 entry["training"] = self._within_budget(index)
             elif self.chosen.training:
                 entry["training"] = self.chosen.training
             if self.comparison.training == PAPERS and recipe and recipe.degradation:
                 entry["degradation"] = IN_STEP
+            self._check_clips(entry, profile)
             self.generated.add("experiments", names[index], entry)
         return names
+
+    def _check_clips(self, entry: dict[str, Any], profile: Profile) -> None:
+        """Refuse an experiment that needs stored LR clips and has none, or the reverse.
+
+        The checks of experiments would advise to change its `degradation`, which no file has.
+        """
+        word, keys = self.chosen.method, entry.get("training", {})
+        if entry["degradation"] == IN_STEP:
+            if entry["prior"] != NO_PRIOR:
+                raise VSRError(
+                    f"{word}: its paper's recipe stores no LR clips to compute a prior of: remove "
+                    "`training: papers`, or leave that method out."
+                )
+        elif keys.get("degradation") is not None:
+            raise VSRError(
+                f"{word}: a comparison trains on stored LR clips: remove `degradation` from "
+                "`training`, and list a recipe with those steps under `degradations`."
+            )
+        elif profile.adaptation and not keys.get(
+            "drop_frames", profile.training and profile.training.drop_frames
+        ):
+            raise VSRError(
+                f"{word}: its profile adapts the network to every clip, which it cannot learn from "
+                "stored LR clips: choose a `profile` without `adaptation`, or leave that method out."
+            )
 
     @cached_property
     def _needs(self) -> Needs:

@@ -53,6 +53,7 @@ def check(loaded: Params, name: str) -> None:
     experiment = loaded.experiments[name]
     profile = loaded.profile_of(name)
     training = experiment.training(profile)
+    row = next((each for each in loaded.compared.values() if name in each.stages), None)
     try:
         with torch.device("meta"):  # without memory for parameters
             network = networks.restorer(networks.create(experiment.method, **profile.arguments))
@@ -61,8 +62,8 @@ def check(loaded: Params, name: str) -> None:
                 _check_splits(loaded, corpus)
             for corpus, degradation in experiment.pairs:
                 samples.check(loaded, corpus, degradation, training)
-            _check_mix(loaded, experiment, network)
-            frozen_parts.check(loaded, name, network, training)
+            _check_mix(loaded, experiment, network, row is not None)
+            frozen_parts.check(loaded, name, network, training, row)
             check_recipe(network, training)
             check_discriminator(network, training)
             objective.backbones(training.losses)
@@ -133,15 +134,17 @@ def _with_layers(loaded: Params, name: str) -> Network:
     return networks.load(weights.checkpoint(start.weights, start.sha256), network.name)
 
 
-def _check_mix(loaded: Params, experiment: Experiment, network: Network) -> None:
+def _check_mix(loaded: Params, experiment: Experiment, network: Network, is_compared: bool) -> None:
     """Check that an experiment's degradations give samples that fit one batch and its network."""
     listed = [name for name in experiment.degradations if name in loaded.recipes]
+    # `train: each` would not help, since all networks of a row have one scale.
+    remedy = "remove one from `degradations`" if is_compared else "train a network for each"
     for name, other in pairwise(listed):
         for what, measure in ("scales", scale_of), ("frame rates", time_scale_of):
             if measure(loaded.recipes[name]) != measure(loaded.recipes[other]):
                 raise VSRError(
                     f"{name} and {other} have different {what}, so their samples cannot be in one "
-                    "batch: train a network for each."
+                    f"batch: {remedy}."
                 )
     # A network without layers, such as `image`, gets its scale from its initial checkpoint.
     if listed and network.state_dict() and not network.any_scale:

@@ -14,6 +14,8 @@ from models.backbones.adapter import PREFIX
 from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.params import Params, Training
+from pipelines.params.comparisons.schema import Compared
+from pipelines.params.comparisons.table import table
 from pipelines.params.methods import PIPELINE, SCRATCH
 from pipelines.support.console.notes import briefly
 from pipelines.support.errors import VSRError
@@ -22,20 +24,27 @@ from pipelines.training.preflight import independence
 from pipelines.training.starts.warm_start import module_of, modules_from
 
 
-def check(loaded: Params, name: str, network: Network, training: Training) -> None:
+def check(
+    loaded: Params, name: str, network: Network, training: Training, row: Compared | None = None
+) -> None:
     """Check that the start of the experiment `name` supplies each frozen part of its `network`.
 
     A part is frozen by a group of the recipe, for all steps or for the first. So is a SPyNet that
     the constructor has frozen, and an autoencoder, whose encoder gets no gradient. A foreign
     network may also load such a part in its constructor. No checkpoint is read, so `network` may
-    be on the meta device.
+    be on the meta device. `row` is the experiment's place in a comparison, if it has one.
 
     Raises:
         VSRError: such a part would have random weights, or as `groups.groups`.
     """
-    if not network.state_dict():  # its layers come from its start
-        return
     start = loaded.experiments[name].start
+    if not network.state_dict():  # its layers come from its start
+        if row and start == SCRATCH:
+            raise VSRError(
+                "the network has no layers of its own, so a comparison cannot train it: remove it "
+                "from `methods`, and list a baseline of it under `references`."
+            )
+        return
     random = _frozen(network, training)
     if all(getattr(loss, "of", None) == "between" for loss in training.losses):
         return  # only the interpolator learns, and the frozen upscaler behind it has no effect
@@ -49,16 +58,39 @@ def check(loaded: Params, name: str, network: Network, training: Training) -> No
     if not random:
         return
     modules = dict.fromkeys(module_of(each, network).removeprefix(PREFIX) for each in random)
-    lacking = "it has no `start`" if start == SCRATCH else f"its start {start} has none of it"
-    remedy = "set `start` to a trained network or an entry of `starts` with that part"
-    if is_foreign(network):
-        remedy += ", or load it in the constructor"
-    if _autoencoders(network).isdisjoint(random):
-        remedy += ", or do not freeze it"
+    remedies = ["load it in the constructor"] if is_foreign(network) else []
+    if row:  # the `start` of a comparison cannot name a network
+        lacking = "the comparison has no weights for it"
+        if word := _paper_with_part(loaded, row, loaded.experiments[name].method):
+            remedies.append(f"list only the word `{word}` in its place")
+        if set(random).isdisjoint(_frozen(network, training.model_copy(update={"groups": []}))):
+            remedies.append("give that method `training: {groups: []}`, which freezes nothing")
+        remedies.append("leave that method out")
+    else:
+        lacking = "it has no `start`" if start == SCRATCH else f"its start {start} has none of it"
+        remedies.insert(
+            0, "set `start` to a trained network or an entry of `starts` with that part"
+        )
+        if _autoencoders(network).isdisjoint(random):
+            remedies.append("do not freeze it")
     raise VSRError(
         f"the frozen part {briefly(list(modules))} would have random weights, as {lacking}: "
-        f"{remedy}."
+        f"{', or '.join(remedies)}."
     )
+
+
+def _paper_with_part(loaded: Params, row: Compared, method: str) -> str | None:
+    """The word under which a comparison would train the network `method` from a pretrained part."""
+    comparison = loaded.comparisons[row.comparison]
+    taken = {
+        each.method for each in comparison.methods if each.method != row.method or not each.profile
+    }
+    for word, paper in table().methods.items():
+        needs = getattr(paper, comparison.size)
+        if needs.part and needs.stages[-1].method == method and word not in taken:
+            is_refused = comparison.start == SCRATCH and "weights" in table().parts[needs.part]
+            return None if is_refused else word
+    return None
 
 
 def _frozen(network: Network, training: Training) -> list[str]:

@@ -7,8 +7,8 @@ import os
 import re
 import sys
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from pipelines import params
@@ -17,6 +17,7 @@ from pipelines.graph.registry import kind_of
 from pipelines.runtime import shortcuts
 from pipelines.runtime.dvc import cells_file, dvc_lock, sources
 from pipelines.runtime.hooks import report_state
+from pipelines.runtime.ray import job_folder
 from pipelines.runtime.shortcuts import dvc_verify
 from pipelines.runtime.storage import remote_config
 from pipelines.support import checkout, settings
@@ -71,10 +72,13 @@ def guard_results(root: Path, words: Sequence[str]) -> None:
     """Protect finished outputs that DVC has not recorded yet from the command line `words`.
 
     DVC would delete them before it reruns their stage; see `storage/unrecorded.py`. Errors are left
-    to DVC, which meets them again.
+    to DVC, which meets them again. In a folder that Ray will delete, no stage may run at all.
     """
     if not _CHANGE_OUTPUTS.intersection(words) or {"-h", "--help", "--dry"}.intersection(words):
         return
+    if {"repro", "run"}.intersection(words):
+        with _exiting_on_error():
+            job_folder.refuse_plain_dvc(root)
     if "repro" in words:
         with suppress(VSRError):  # the stages report a wrong setting
             if shortcuts.enabled("dvc"):
@@ -96,12 +100,17 @@ def _guard_user_files(root: Path, words: Sequence[str]) -> None:
     given = set(words)
     in_copy = given & {"--queue", "--temp", "--run-all"}
     if given & {"exp", "experiments"} and given & {"run", "apply"} and not in_copy:
-        try:  # these begin with `dvc checkout --force`
-            with suppress(DvcException):
-                user_files.check_all(root)
-        except VSRError as error:
-            print(f"error: {error}", file=sys.stderr, flush=True)
-            os._exit(1)  # Python would call `SystemExit` a fatal error of its start
+        with _exiting_on_error(), suppress(DvcException):  # these begin with `dvc checkout --force`
+            user_files.check_all(root)
+
+
+@contextmanager
+def _exiting_on_error() -> Iterator[None]:
+    try:
+        yield
+    except VSRError as error:
+        print(f"error: {error}", file=sys.stderr, flush=True)
+        os._exit(1)  # Python would call `SystemExit` a fatal error of its start
 
 
 def _settle(root: Path, began: float | None = None) -> None:

@@ -1,6 +1,7 @@
 """Keeps the results, checkpoints and runs of a `ray job submit --working-dir` beyond its folder.
 
-Ray unpacks a workspace into a temporary folder, and into another one after any edit.
+Ray unpacks a workspace into a temporary folder, and into another one after any edit. Every `dvc`
+command imports this module, so its slow imports are inside the functions.
 """
 
 from __future__ import annotations
@@ -13,11 +14,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from pipelines.runtime import experiments
-from pipelines.runtime.storage import remote
 from pipelines.support import layout, settings
 from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
-from pipelines.training import saved_network
 
 log = logging.getLogger(__name__)
 
@@ -35,6 +34,8 @@ def must_push(root: Path) -> bool:
     """
     if not _is_unpacked(root):
         return False
+    from pipelines.runtime.storage import remote
+
     with remote.open_repo(root) as repo:
         has_remote = "remote" in repo.config["core"]
     if not has_remote:
@@ -43,6 +44,15 @@ def must_push(root: Path) -> bool:
             "the results: run `dvc remote add --default NAME URL`, and submit the job again."
         )
     return True
+
+
+def refuse_plain_dvc(root: Path) -> None:
+    """Raise `VSRError` if Ray will delete the workspace `root` with what DVC alone computes there."""
+    if _is_unpacked(root):
+        raise VSRError(
+            "Ray deletes this job's folder when it ends, and DVC alone uploads no result: submit "
+            "`vsr repro` instead, which takes the same stages as targets."
+        )
 
 
 def _is_unpacked(root: Path) -> bool:
@@ -71,6 +81,8 @@ def outlasting(root: Path, push: bool) -> Iterator[None]:
     with with_items(os.environ, unset):
         yield
     if push:
+        from pipelines.training import saved_network
+
         for record in root.glob(f"{layout.TRAINED}/[!.]*/{saved_network.RECORD}"):
             if run_key := saved_network.read(record.parent).get("run_key"):
                 shutil.rmtree(checkpoints / Path(run_key).name, ignore_errors=True)

@@ -40,6 +40,14 @@ _SHIPPED = "shipped"
 _NO_LAST = "it has no layer `last`"
 """A part of the note of a training whose network began with its own initialisation."""
 
+_NORMALISATION = "batch normalisation"
+_WHOLE = "whole"
+_IN_PARTS = "normalised-over-"
+"""Begins an item of a result's `training_device` if batch normalisation saw only parts of a batch."""
+
+_INTENDED = {_START: _SHIPPED, _NORMALISATION: _WHOLE}
+"""The values that never stand out, however few rows have them."""
+
 _UNSET = {
     "keep": "last",
     "validate_by": "psnr",
@@ -63,26 +71,37 @@ def differences(
     """For each row, the respects in which its training stands out from those of the others.
 
     `rows` has the experiments of each row, which are its seeds. If most rows agree in a respect, the
-    rest stand out. If no value is the most common, all do. The shipped weights never stand out.
+    rest stand out. If no value is the most common, all do. The shipped weights never stand out,
+    nor does a whole batch.
 
-    Only the results `cells` tell whether `initial: near_base` could be applied to a network.
+    Only the results `cells` tell whether `initial: near_base` could be applied to a network, and
+    whether several workers or micro-batches divided the batch under its batch normalisation.
     """
     aspects = {name: _of_row(params, members) for name, members in rows.items()}
-    unmet = {cell.method for cell in cells if any(_NO_LAST in note for note in cell.notes)}
+    results = {cell.method: cell for cell in cells if cell.applicable}
     for name, members in rows.items():
-        if unmet.intersection(members):
-            aspects[name]["initial"] = json.dumps("default")
+        aspects[name] |= _as_it_ran([results[each] for each in members if each in results])
     found: dict[str, tuple[str, ...]] = dict.fromkeys(rows, ())
     for aspect in dict.fromkeys(key for values in aspects.values() for key in values):
         values = {name: own[aspect] for name, own in aspects.items() if aspect in own}
         (usual, most), *rarer = Counter(values.values()).most_common()
         has_usual = not rarer or rarer[0][1] < most
-        if aspect == _START and _SHIPPED in values.values():
-            usual, has_usual = _SHIPPED, True
+        if _INTENDED.get(aspect) in values.values():
+            usual, has_usual = _INTENDED[aspect], True
         for name, value in values.items():
             if value != usual or not has_usual:
                 found[name] += (aspect,)
     return found
+
+
+def _as_it_ran(cells: Sequence[Cell]) -> Aspects:
+    """The respects of a row that params.yaml does not decide, from a result of each of its seeds."""
+    items = {item for cell in cells for item in (cell.training_device or "").split("+")}
+    parts = sorted(item for item in items if item.startswith(_IN_PARTS))
+    aspects = {_NORMALISATION: json.dumps(parts) if parts else _WHOLE} if cells else {}
+    if any(_NO_LAST in note for cell in cells for note in cell.notes):
+        aspects["initial"] = json.dumps("default")
+    return aspects
 
 
 def _of_row(params: Params, members: Sequence[str]) -> Aspects:

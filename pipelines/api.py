@@ -260,6 +260,11 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     the column `partial` says so. If a network may have been trained on its test clips, the column
     `leaked` says so.
 
+    Where any result has them, two more columns have the marks of `report/results.csv`.
+    `other_budget` names the respects in which a method was not trained like the others on its pair.
+    `caveats` has its warnings, such as that another of its seeds diverged. A seed that diverged has
+    rows with 0 `frames`, whose metrics are NaN.
+
     Args:
         workspace: the workspace's folder; by default the one around the working directory.
         by_clip: give one row per clip, with a column `clip`, instead of the means over clips.
@@ -267,7 +272,9 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Raises:
         VSRError: the workspace has no results, or one is damaged.
     """
-    from pipelines.evaluation.results import LEAKED, on_same_frames
+    from pipelines.evaluation.results import DIVERGED, LEAKED, on_same_frames
+    from pipelines.report.analysis import marks
+    from pipelines.report.analysis.lineup import Lineup
     from pipelines.runtime.reuse import freshness
 
     folder = (params.workspace() if workspace is None else Path(workspace)) / layout.RESULTS
@@ -276,8 +283,13 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
         raise VSRError(f"{folder} has no results: run `dvc repro` or `dvc pull` in its workspace.")
     cells = on_same_frames(cells)
     stale = any(cell.outdated for cell in cells)
-    if stale:  # it warns only of those that a run would renew, and not of a former name's
-        freshness.without_outdated(cells, params.load(folder.parent / "params.yaml"))
+    file = folder.parent / "params.yaml"
+    loaded = params.load(file) if file.is_file() else None  # the results may be a copy
+    if stale and loaded:  # it warns only of those that a run would renew, not of a former name's
+        freshness.without_outdated(cells, loaded)
+    marked = marks.of_results(Lineup(loaded), cells) if loaded else {}
+    any_budget = any(each.other_budget for each in marked.values())
+    any_caveat = any(each.caveats for each in marked.values())
     any_partial = any(cell.partial for cell in cells)
     any_leaked = any(LEAKED in cell.caveats for cell in cells)
     rows = []
@@ -287,15 +299,19 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
             mark["partial"] = cell.partial
         if any_leaked:
             mark["leaked"] = LEAKED in cell.caveats
+        own = marked.get((cell.method, cell.corpus, cell.degradation), marks.Marks())
+        if any_budget:
+            mark["other_budget"] = ", ".join(own.other_budget)
+        if any_caveat:
+            mark["caveats"] = "; ".join(own.caveats)
+        key = {"method": cell.method, "corpus": cell.corpus, "degradation": cell.degradation}
+        if loaded and cell.reason == DIVERGED:
+            protocols = loaded.tests.corpora[cell.corpus].protocols
+            rows += [{**key, "protocol": name, "frames": 0, **mark} for name in protocols]
         cost = cell.cost.model_dump(include={"parameters", "gmacs"}) if cell.cost else {}
         cost |= cell.timing.model_dump(include={"seconds_per_frame"}) if cell.timing else {}
         for protocol, scores in cell.protocols.items():
-            key = {
-                "method": cell.method,
-                "corpus": cell.corpus,
-                "degradation": cell.degradation,
-                "protocol": protocol,
-            }
+            key["protocol"] = protocol
             parts = (
                 [({"clip": name}, part) for name, part in scores.clips.items()]
                 if by_clip

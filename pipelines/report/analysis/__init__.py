@@ -7,7 +7,8 @@ from `results.current`, which leaves out outdated results and means over unlike 
 - `tables/`: the ranked tables of suites and of clips.
 - `statistics.py`: paired differences with their intervals, over clips and seeds.
 - `lineup.py`: the rows of all tables, with their seeds, and which of them are only references.
-- `budgets.py`, `trainings.py`: whether rows were trained alike, and the table that says how.
+- `budgets.py`, `alike.py`, `trainings.py`: whether rows were trained alike, and the table that says how.
+- `marks.py`: the marks of each result, for charts, DVC's metrics and `vsr.results`.
 - `answer.py`: the best and the recommended method on each pair; `footage_ranking.py` for a user's clips.
 - `summary.py`: the table of gains that opens the report, with advice on each pair.
 - `gains.py`: each result's gain over bicubic and its rank. `colours.py`: each method's colour.

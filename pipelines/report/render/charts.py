@@ -1,7 +1,8 @@
 """The report's charts, as inline SVG that takes its colours from the page.
 
 The same data gives the same bytes. Each method has one colour, marker and line style in all charts
-and is labelled by name, so no chart relies on colour alone.
+and is labelled by name, so no chart relies on colour alone. A method with marks, such as
+`other budget`, has an asterisk, and the chart itself explains it, since it is also a file.
 """
 
 from __future__ import annotations
@@ -9,9 +10,10 @@ from __future__ import annotations
 import io
 import itertools
 import re
+import textwrap
 import warnings
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pandas as pd
@@ -29,6 +31,7 @@ from matplotlib.ticker import (
 
 from pipelines.evaluation.results import Cell
 from pipelines.report.analysis import colours
+from pipelines.report.analysis.marks import ByPair
 from pipelines.report.analysis.tables import Heading, Pair, heading
 from pipelines.training.monitoring import Points
 
@@ -55,6 +58,16 @@ class Series:
     marker: str
     glyph: str
     line: str
+    marks: ByPair = field(default_factory=dict, hash=False)
+
+    def on(self, pairs: Collection[tuple[str, str]]) -> Series:
+        """This method in a chart of only these (corpus, degradation), without its other marks."""
+        return replace(self, marks={key: own for key, own in self.marks.items() if key in pairs})
+
+    @property
+    def starred(self) -> str:
+        """Its label, with an asterisk if it has marks."""
+        return f"{self.label}*" if self.marks else self.label
 
 
 INK = "#0a0bff"
@@ -99,14 +112,16 @@ def series(
     references: set[str],
     colour_of: Mapping[str, str] | None = None,
     names: Mapping[str, str] | None = None,
+    marks: Mapping[str, ByPair] | None = None,
 ) -> list[Series]:
     """Assign a chart style to each method.
 
     `colour_of` is the workspace's `colours.of_methods`. Without it, `references` are grey, and the
     others take the palette's colours in turn. `names` are from `titles.told_apart`. A method that
-    they lack, or whose name is too long for a chart, is labelled with its key.
+    they lack, or whose name is too long for a chart, is labelled with its key. `marks` are
+    from `marks.of_rows`.
     """
-    marks = list(MARKERS.items())
+    markers = list(MARKERS.items())
     palette = itertools.cycle(colours.PALETTE)
     styles = []
     for index, method in enumerate(methods):
@@ -114,10 +129,11 @@ def series(
             colour = colour_of[method]
         else:
             colour = colours.GREY if method in references else next(palette)
-        marker, glyph = marks[index % len(marks)]
+        marker, glyph = markers[index % len(markers)]
         name = names.get(method, method) if names else method
         label = name if len(name) <= LONGEST else method
-        styles.append(Series(method, label, colour, marker, glyph, LINES[index % len(LINES)]))
+        line, own = LINES[index % len(LINES)], (marks or {}).get(method, {})
+        styles.append(Series(method, label, colour, marker, glyph, line, own))
     return styles
 
 
@@ -166,7 +182,7 @@ def quality_against_cost(
         name: a prefix that makes the ids of this chart unique.
         quality: the name of the metric.
     """
-    style_of = {series.method: series for series in styles}
+    style_of = {series.method: series for series in _on_pair(styles, pair)}
     metric = heading(quality)
     title, read = COSTS[cost]
     values = [
@@ -211,7 +227,7 @@ def perception_against_distortion(
 
     Source: Blau and Michaeli, "The Perception-Distortion Tradeoff", CVPR 2018.
     """
-    style_of = {series.method: series for series in styles}
+    style_of = {series.method: series for series in _on_pair(styles, pair)}
     distortion = heading("psnr")
     for perceived in map(heading, PERCEIVED):
         values = [
@@ -255,7 +271,7 @@ def quality_over_frames(
     """
     metric = heading("psnr")
     lines = []
-    for series in styles:
+    for series in _on_pair(styles, pair):
         if series.method in frames:
             rows = frames[series.method]
             mask = (
@@ -310,6 +326,30 @@ def mean_score(cell: Cell, protocol: str, metric: Heading) -> float | None:
     return scores.metrics.get(metric.name) if scores else None
 
 
+def _on_pair(styles: Iterable[Series], pair: Pair) -> list[Series]:
+    return [series.on([(pair.corpus, pair.degradation)]) for series in styles]
+
+
+def _explain_marks(figure: Figure, axes: Axes, drawn: Iterable[Series]) -> None:
+    """Extend a figure downwards by a footnote for each mark, which names the methods that have it."""
+    labels: dict[str, dict[str, None]] = {}
+    for series in drawn:
+        for text in itertools.chain(*series.marks.values()):
+            labels.setdefault(text, {})[series.label] = None
+    columns = int(72 * figure.get_figwidth() / _width("x"))
+    lines = []
+    for text, named in labels.items():
+        lines += textwrap.wrap(f"* {', '.join(named)}: {text}", columns, subsequent_indent="  ")
+    if not lines:
+        return
+    before, added = figure.get_figheight(), 1.3 * SMALL * (len(lines) + 0.5) / 72
+    height = before + added
+    left, bottom, wide, high = axes.get_position().bounds
+    figure.set_figheight(height)
+    axes.set_position((left, (bottom * before + added) / height, wide, high * before / height))
+    figure.text(0.01, (added - 0.04) / height, "\n".join(lines), va="top", size=SMALL)
+
+
 def _of_method(method: str) -> str:
     """The id of a method's marks, which becomes the attribute `data-method` in the SVG."""
     return f"method.{method}"
@@ -323,7 +363,7 @@ def labelled_lines(
     Each label follows a piece of its line, since lines that end close together move the labels.
     """
     labelled = len(lines) <= MOST
-    widest_label = KEY + max(_width(series.label) for _, _, series in lines)
+    widest_label = KEY + max(_width(series.starred) for _, _, series in lines)
     labels_height = 1.2 * SMALL * len(lines) / 72 if labelled else 0.0
     figure = Figure(figsize=(4.4, max(2.4, labels_height + 0.6)))
     room_for_labels = widest_label / (72 * figure.get_figwidth()) if labelled else 0.0
@@ -345,8 +385,9 @@ def labelled_lines(
         for (_, _, series), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
             piece = [1.02 + key * share for share in (0, 0.4, 0.8)]
             draw(piece, [end] * 3, series, markevery=[1], **beside)
-            text = axes.text(1.02 + key, end, series.label, va="center", size=SMALL, **beside)
+            text = axes.text(1.02 + key, end, series.starred, va="center", size=SMALL, **beside)
             text.set(gid=_of_method(series.method))
+    _explain_marks(figure, axes, (series for *_, series in lines))
     return figure, axes
 
 
@@ -392,7 +433,7 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
             x, y = frame.x0 + reach, axes.transData.transform((1, quality))[1]
         places.append((x, y))
     for (x, y), (cost, _, series) in zip(places, points, strict=True):
-        width = _width(series.label) * scale
+        width = _width(series.starred) * scale
         sides = [
             (x + reach, y - height / 2),
             (x - reach - width, y - height / 2),
@@ -419,13 +460,14 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
             text = axes.text(
                 inside[0],
                 inside[1],
-                series.label,
+                series.starred,
                 transform=axes.transAxes,
                 va="center",
                 size=SMALL,
             )
             text.set(gid=_of_method(series.method))
             break
+    _explain_marks(figure, axes, (series for *_, series in points))
 
 
 Box = tuple[float, float, float, float]

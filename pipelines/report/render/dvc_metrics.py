@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
+from pipelines.report.analysis import marks
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.support import layout
 from pipelines.training.monitoring import Points
 
@@ -30,6 +32,10 @@ def write(
     `scores.json` has a row with all metrics and the cost of each result, and `curves.json` one
     with the PSNR of each validation of each training.
 
+    If a method has marks, such as `other budget: steps`, its metrics have them under `marked as`. One
+    that diverged has only those. In the two other files they follow its name, which is all that
+    the legends of DVC's plots show.
+
     Args:
         cells: the results, in output order.
         params: params.yaml, which names the suites' metrics.
@@ -41,6 +47,10 @@ def write(
         shown += suite.metrics
     rows: list[dict[str, object]] = []
     by_method: dict[str, dict[str, Any]] = {}
+    found = marks.of_results(Lineup(params), cells)
+    of_method: dict[str, dict[str, None]] = {}
+    for (method, *_), each in found.items():
+        of_method.setdefault(method, {}).update(dict.fromkeys(each.texts))
     for cell in cells:
         if not cell.applicable or cell.lead_protocol is None:
             continue
@@ -49,8 +59,9 @@ def write(
         if cell.method not in by_method:
             by_method[cell.method] = _validation_score(cell)
         by_method[cell.method].setdefault(cell.corpus, {})[cell.degradation] = kept
+        own = found.get((cell.method, cell.corpus, cell.degradation), marks.Marks())
         row = {
-            "method": cell.method,
+            "method": _marked(cell.method, own.texts),
             "pair": f"{cell.corpus}/{cell.degradation}",
             "protocol": cell.lead_protocol,
             **scores,
@@ -60,11 +71,22 @@ def write(
         if cell.timing:
             row["seconds_per_frame"] = cell.timing.seconds_per_frame
         rows.append(row)
+    for method, texts in of_method.items():
+        # The space keeps it apart from the name of any corpus.
+        by_method.setdefault(method, {})["marked as"] = "; ".join(texts)
     (out / "metrics").mkdir(parents=True, exist_ok=True)
     for method, method_scores in by_method.items():
         _write(out / "metrics" / f"{method}.json", method_scores)
     _write(out / "scores.json", rows)
-    _write(out / "curves.json", _curve_rows(trainings or {}))
+    curves = {
+        _marked(method, of_method.get(method, ())): points
+        for method, points in (trainings or {}).items()
+    }
+    _write(out / "curves.json", _curve_rows(curves))
+
+
+def _marked(method: str, texts: Collection[str]) -> str:
+    return f"{method} [{'; '.join(texts)}]" if texts else method
 
 
 def _curve_rows(trainings: Mapping[str, Points]) -> list[dict[str, object]]:

@@ -13,7 +13,7 @@ from matplotlib.ticker import FixedLocator, FuncFormatter
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import colours, families, tables, titles
+from pipelines.report.analysis import colours, families, marks, tables, titles
 from pipelines.report.analysis.families import Family
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.tables import Heading
@@ -91,9 +91,11 @@ def of_suite(params: Params, key: str, cells: Sequence[Cell]) -> list[Curves]:
     """
     suite = params.suites[key]
     own = [cell for cell in cells if cell.applicable and cell.method in suite.methods]
-    merged = Lineup(params).merged(own)
+    entrants = Lineup(params)
+    merged = entrants.merged(own)
     names = titles.told_apart({cell.method: titles.label(cell, params) for cell in merged})
-    styles = charts.series(list(names), set(), colours.of_methods(params), names)
+    marked = marks.of_rows(entrants, own)
+    styles = charts.series(list(names), set(), colours.of_methods(params), names, marked)
     merged += [cell for cell in cells if cell.network == "bicubic" and cell.method not in names]
     found: list[Curves] = []
     for corpus in suite.corpora:
@@ -130,13 +132,14 @@ def curves(
         for (method, degradation), score in scores.items()
         if metric.name == "psnr" and degradation in of_bicubic
     }
+    pairs = [(corpus, name) for _, name in family.of]
     for is_gain, values in (False, scores), (True, gains):
         lines: list[tuple[Sequence[float], Sequence[float], Series]] = []
         for series in styles:
             of_method = {x: values.get((series.method, name)) for x, name in family.of}
             points = {x: y for x, y in of_method.items() if y is not None}
             if len(points) > 1:
-                lines.append((list(points), list(points.values()), series))
+                lines.append((list(points), list(points.values()), series.on(pairs)))
         if lines:
             yield Curves(corpus, family, metric, is_gain, lines)
 

@@ -47,7 +47,7 @@ def test_the_metrics_shown_are_those_of_the_suites_under_the_lead_protocol(
             name: means[name] for name in ("psnr", "lpips_alex")
         }
     rows = json.loads((tmp_path / "dvc" / "scores.json").read_text())
-    assert [(row["method"], row["pair"]) for row in rows] == [
+    assert [(row["method"].split()[0], row["pair"]) for row in rows] == [
         (cell.method, f"{cell.corpus}/{cell.degradation}") for cell in cells
     ]
     assert {"psnr", "ssim", "lpips_alex", "parameters", "gmacs", "seconds_per_frame"} <= set(

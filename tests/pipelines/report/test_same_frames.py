@@ -80,7 +80,7 @@ def test_a_method_that_lacks_frames_wins_nowhere(tmp_path, fails, about):
     mean = table[(table.method == FAILS) & table["clip"].isna()].iloc[0]
     assert pd.isna(mean.difference) and pd.isna(mean.value) == (not about)
     rows = json.loads((out / "dvc/scores.json").read_text())
-    assert [row["method"] for row in rows if "psnr" in row] == ["bicubic", STEADY]
+    assert [row["method"].split()[0] for row in rows if "psnr" in row] == ["bicubic", STEADY]
     assert model_registry.best(PARAMS, "first_look", cells) == STEADY
     (compared,) = compare.compare(PARAMS, cells, [STEADY, FAILS], ["psnr"])
     assert compared.rows[1].values[0].difference is None

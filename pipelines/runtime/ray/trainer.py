@@ -20,7 +20,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import nullcontext
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, TypedDict, cast
 
@@ -30,6 +30,7 @@ import torch
 from ray.exceptions import OutOfMemoryError, RayActorError
 from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedError
 from ray.train.torch import TorchTrainer
+from torch.nn.modules.batchnorm import _BatchNorm
 
 from models.checkpoints import FROZEN
 from pipelines.params import Schedule, Training
@@ -371,9 +372,16 @@ def _run_loop(
 
     stopwatch = ledger.Stopwatch()
 
+    @cache  # once, after the first step has put the networks into their training mode
+    def note_normalised() -> None:
+        samples = _normalised_together(task, schedule.batch, world, config["microbatch"])
+        if samples < schedule.batch:
+            driver.call(devices_used.note_normalised, checkpoint.parent, samples)
+
     def log_step(step: int, metrics: Metrics) -> None:
         watch.note_step()
         if rank == 0:
+            note_normalised()
             stopwatch.step(metrics.get("seconds"))
             progress.log(step, metrics)
 
@@ -423,6 +431,17 @@ def _run_loop(
     if config["ledger"] and rank == 0:
         devices = world if workers.gpu else world * workers.cpus
         driver.call(ledger.add, config["ledger"], stopwatch.work(devices, workers.gpu))
+
+
+def _normalised_together(task: Task, batch: int, world: int, microbatch: int | None) -> int:
+    """How many samples of a batch the task's batch normalisation sees at a time; all without any."""
+    part = min(math.ceil(batch / world), microbatch or batch)
+    seen = [batch]
+    for learner in task.learners:
+        for layer in learner.network.modules():
+            if isinstance(layer, _BatchNorm) and (layer.training or layer.running_mean is None):
+                seen.append(part * world if isinstance(layer, torch.nn.SyncBatchNorm) else part)
+    return min(seen)
 
 
 def _ignore(line: str) -> None:

@@ -23,6 +23,7 @@ from pipelines.report.analysis import (
     facts,
     footage_ranking,
     lineup,
+    marks,
     outdated,
     overview,
     summary,
@@ -259,7 +260,7 @@ def _content(
     # A chart has one point for all the seeds of a method.
     merged = entrants.merged(applicable)
     names = titles.told_apart({cell.method: titles.label(cell, params) for cell in merged})
-    styles = charts.series(methods, set(), colour_of, names)
+    styles = charts.series(methods, set(), colour_of, names, marks.of_rows(entrants, cells))
     charted = [(pair, tables.on_pair(merged, pair)) for pair in pairs]
     groups = answer.by_metric(params, cells)
     rankings = groups[0] if groups else []

@@ -121,7 +121,7 @@ def test_the_commands_show_what_the_report_has(
     for name, (plot,) in plots["data"].items():
         drawn = plot["content"]["data"]["values"]
         y = plot["content"]["encoding"]["y"]["field"]
-        assert {(row["method"], row["pair"], row[y]) for row in drawn} == {
+        assert {(row["method"].split()[0], row["pair"], row[y]) for row in drawn} == {
             (cell.method, f"{cell.corpus}/{cell.degradation}", cell.protocols["y"].metrics[y])
             for cell in cells
         }, name

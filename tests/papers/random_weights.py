@@ -18,7 +18,7 @@ def files_of(name, scratch):
     torch.manual_seed(sum(name.encode()))
     published, content = registry.find(name), io.BytesIO()
     if published.folder:
-        tiny_sam.sam_network().save_pretrained(scratch / name)
+        _confident_sam().save_pretrained(scratch / name)
         return {file: (scratch / name / file).read_bytes() for file in published.files}
     if name == "niqe":
         np.savez(
@@ -30,6 +30,16 @@ def files_of(name, scratch):
     else:
         torch.save(_checkpoint(published) if published.network else _backbone(name), content)
     return dict.fromkeys(published.files, content.getvalue())
+
+
+@torch.no_grad()
+def _confident_sam():
+    """A tiny SAM whose masks pass the published thresholds. A training without masks is refused."""
+    network = tiny_sam.restless(tiny_sam.sam_network(), 1000)
+    quality = network.mask_decoder.iou_prediction_head.proj_out
+    quality.weight.zero_()
+    quality.bias.fill_(1)
+    return network
 
 
 def _backbone(name):

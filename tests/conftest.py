@@ -274,15 +274,11 @@ def shared_weights() -> Path:
 
 
 @pytest.fixture(scope="session")
-def empty(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An MLflow database with its tables, which take seconds to create."""
-    from pipelines.runtime import tracking
+def empty() -> Path:
+    """An MLflow database with its tables, to be copied."""
+    from tests.support.project import empty_database
 
-    path = tmp_path_factory.mktemp("empty") / "mlflow.db"
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{path}")
-        tracking.preflight()
-    return path
+    return empty_database()
 
 
 @pytest.fixture(scope="session")

@@ -22,7 +22,7 @@ from tests.cluster.hosts import hosts
 from tests.cluster.lab import S3, WORKERS, Lab, lacking
 from tests.support import choices, side
 from tests.support.own_method import shrink
-from tests.support.project import IDENTITY, ROOT, recall_analyses, smallest
+from tests.support.project import IDENTITY, ROOT, smallest
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
@@ -61,7 +61,6 @@ def prepare(lab, corpus, edit=lambda tree: None):
     """Make the laptop's workspace for a corpus in ../clips, ingest and push it; return its folder."""
     lab.hosts.run("laptop", "vsr", "init", "study")
     root = lab.hosts.folder / "laptop" / STUDY
-    recall_analyses(root)
     tree = choices.shipped(root)
     smallest(tree)
     tree["corpora"] = {"mine": {"source": "../clips", "split": "train", **corpus}}
@@ -183,7 +182,6 @@ def test_a_submitted_trial_forecasts_for_each_worker_and_leaves_nothing(lab):
 def test_a_whole_method_of_the_workspace_runs_on_the_workers(lab):
     lab.hosts.run("laptop", "vsr", "init", "study", "--study", "own_method")
     root = lab.hosts.folder / "laptop" / STUDY
-    recall_analyses(root)
     tree = choices.shipped(root)
     shrink(tree)
     choices.put(root, tree)
@@ -201,7 +199,6 @@ def test_a_network_reads_depth_from_files_on_the_workers(lab):
     assert sum(text.count("\n") for text in side.PYTHON.values()) < 30
     lab.hosts.run("laptop", "vsr", "init", "study")
     root = lab.hosts.folder / "laptop" / STUDY
-    recall_analyses(root)
     side.write_footage(root.parent)
     for name, text in side.PYTHON.items():
         (root / name).write_text(text)
@@ -401,7 +398,6 @@ def test_the_study_of_footage_is_scored_on_the_workers(lab, shared_data):
         (videos / f"{name}.mp4").symlink_to(shared_data / f"scenes/{name}.mp4")
     lab.hosts.run("laptop", "vsr", "init", "study", "--footage", "videos")
     root = lab.hosts.folder / "laptop" / STUDY
-    recall_analyses(root)
     text = (root / "params.yaml").read_text()
     for key, value in {
         "excerpts": "{frames: 7, per_video: 1, height: 128, width: 192}}",

@@ -20,7 +20,7 @@ from pipelines.runtime.dvc import lineage
 from pipelines.runtime.reuse import freshness
 from pipelines.runtime.storage import integrity
 from pipelines.runtime.tracking import mirror, stage_runs
-from tests.support.project import IDENTITY, ROOT, Project, recall_analyses
+from tests.support.project import IDENTITY, ROOT, Project
 
 pytestmark = pytest.mark.timeout(1200)  # not `slow`: this is the one pipeline that `make test` runs
 
@@ -66,7 +66,6 @@ def project(tmp_path_factory, empty):
             )
     at(folder).run("vsr", "init", "mine")
     project = at(folder / "mine")
-    recall_analyses(project.root)
     shutil.copy(empty, project.root)
     (project.root / "recipes/methods.yaml").write_text("bicubic: {published: {}}")
     edit(project)  # replaces all of params.yaml
@@ -152,7 +151,6 @@ def test_a_clone_without_the_footage_pulls_and_runs_nothing(project, tmp_path):
     project.run("git", *IDENTITY, "commit", "--message", "results")
     project.run("git", "clone", ".", str(tmp_path / "clone"))
     clone = at(tmp_path / "clone")
-    recall_analyses(clone.root)
     said = clone.run("vsr", "repro", "--pull")
     assert "../clips is not on this machine" in said
     assert set(re.findall(r"\[(\S+)\] done", said)) <= {"code", "source@mine"}

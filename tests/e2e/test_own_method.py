@@ -11,7 +11,7 @@ from pipelines.evaluation import results
 from pipelines.workspace import creation, studies
 from tests.support import moving
 from tests.support.own_method import shrink
-from tests.support.project import ROOT, Project, recall_analyses
+from tests.support.project import ROOT, Project
 
 CODE = studies.code(["own_method"])
 
@@ -43,7 +43,6 @@ def test_it_runs_to_a_verdict_and_an_edit_reruns_only_what_uses_it(tmp_path):
     project.run("vsr", "init", "study", "--study", "own_method")
     root = project.root = tmp_path / "study"
     assert project.run("git", "ls-files", "networks/own_method").split() == list(map(str, CODE))
-    recall_analyses(root)
     project.share_forks().change(shrink)
 
     project.run("vsr", "repro")

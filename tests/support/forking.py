@@ -11,6 +11,7 @@ from unittest.mock import patch
 
 from pipelines.runtime.shortcuts.fork_server import (
     ADDRESS,
+    STAGE_MODULES,
     TRAINING_MODULES,
     forked_workers,
     preload,
@@ -28,7 +29,7 @@ def variables():
     """The environment variables for using the server; none on systems without one."""
     with patch.dict(os.environ, _ENVIRONMENT, clear=True), chdir(Path(__file__).parents[2]):
         _until_exit.enter_context(forked_workers())
-        preload(TRAINING_MODULES)
+        preload([*STAGE_MODULES, *TRAINING_MODULES, "matplotlib.figure"])
         if ADDRESS in os.environ:
             addresses.append(os.environ[ADDRESS])
             atexit.register(_stop)

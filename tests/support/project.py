@@ -4,6 +4,7 @@ user gives in it.
 
 from __future__ import annotations
 
+import atexit
 import os
 import shutil
 import sqlite3
@@ -17,18 +18,18 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import psutil
 import yaml
 
-from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.hooks import hook
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from tests.support import choices, forking
 
 ROOT = Path(__file__).resolve().parents[2]
-ANALYSES = ".vsr/syntax.json"
+WARM_COMMAND = ROOT / "tests/support/warm_command.py"
 IDENTITY = ("-c", "user.name=test", "-c", "user.email=test@example.org")
 
 
@@ -133,6 +134,13 @@ class Project:
         )
 
     def run(self, *command: str, status: int = 0, **environment: str) -> str:
+        """Run a command to its end, and return its output. See `warm_command.py`."""
+        is_served = self.environment.get(ADDRESS) and (self.root / "recipes").is_dir()
+        if is_served and command[0] in ("vsr", "dvc"):
+            # As for its stages, which import a clone's code from its folder.
+            if not (self.root / "pipelines/cli").is_dir():
+                environment["FORKED_WITH_SAFE_PATH"] = "1"
+            command = sys.executable, "-IS", str(WARM_COMMAND), *command
         process = self.start(*command, **environment)
         output, _ = process.communicate(timeout=1100)
         assert process.returncode == status, output
@@ -154,28 +162,45 @@ class Project:
 
 
 @cache
-def _analyses() -> bytes:
-    with tempfile.TemporaryDirectory() as folder:
-        fingerprints.write(Path(folder))
-        return Path(folder, ANALYSES).read_bytes()
+def _scratch() -> Path:
+    folder = tempfile.mkdtemp(prefix="vsr-tests-")
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return Path(folder)
 
 
-def recall_analyses(root: Path) -> None:
-    """Give a workspace the analysis of the code, on which its first command would spend seconds."""
-    (root / ANALYSES).parent.mkdir(exist_ok=True)
-    (root / ANALYSES).write_bytes(_analyses())
+@cache
+def empty_database() -> Path:
+    """An MLflow database with its tables, which take seconds to create."""
+    from pipelines.runtime import tracking
+
+    path = _scratch() / "mlflow.db"
+    with patch.dict(os.environ, MLFLOW_TRACKING_URI=f"sqlite:///{path}"):
+        tracking.preflight()
+    return path
+
+
+@cache
+def _new_workspace() -> Path:
+    project = Project(_scratch())
+    project.environment["PYTHONPATH"] = str(ROOT)
+    project.run("vsr", "init", "study")
+    return project.root / "study"
 
 
 def workspace(root: Path, files: dict[str, str]) -> Project:
     """A new workspace of this checkout's code, with these files, whose stages are forked."""
-    project = Project(root.parent)
-    project.environment["PYTHONPATH"] = str(ROOT)
-    project.run("vsr", "init", root.name)
-    project.root = root
-    recall_analyses(root)
+    shutil.copytree(_new_workspace(), root, dirs_exist_ok=True)
+    shutil.copy(empty_database(), root)
     for name, text in files.items():
         (root / name).write_text(text)
-    return project.share_forks()
+    return existing(root)
+
+
+def existing(root: Path) -> Project:
+    """A workspace, or any other folder, in which this checkout's code runs with forked stages."""
+    project = Project(root).share_forks()
+    project.environment["PYTHONPATH"] = str(ROOT)
+    return project
 
 
 def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
@@ -204,7 +229,7 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
                 root / compiled.relative_to(ROOT),
                 ignore=lambda _, names: [n for n in names if n[-4:] not in (".pyc", ".bin")],
             )
-    recall_analyses(root)
+    shutil.copy(empty_database(), root)
     project = Project(root)
     choices.put(root, choices.shipped())
     project.change(edit)

@@ -357,8 +357,6 @@ def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
     )
 
 
-
-
 class _Selection(NamedTuple):
     """The stages that a `vsr repro` call has to run.
 

@@ -161,4 +161,5 @@ def _signal(group: int, number: int) -> None:
         os.killpg(group, number)
 
 
-module() if sys.argv[1:2] == ["-m"] else worker()
+if __name__ == "__main__":
+    module() if sys.argv[1:2] == ["-m"] else worker()

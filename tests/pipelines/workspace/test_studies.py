@@ -13,7 +13,6 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import costs, creation, studies, yaml_editor
 from tests.support import choices
 from tests.support.front_door import error
-from tests.support.project import recall_analyses
 
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
 PRETRAINED = {"rivals", "benchmark", "published", "seven"}
@@ -26,7 +25,6 @@ def root(initialised, tmp_path, monkeypatch):
     """A workspace with the study `starter`, as the working directory."""
     shutil.copytree(initialised, tmp_path, dirs_exist_ok=True)
     creation.create(tmp_path, creation.params_of([studies.STARTER]).text)
-    recall_analyses(tmp_path)
     monkeypatch.chdir(tmp_path)
     return tmp_path
 

@@ -22,7 +22,6 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
 from tests.papers.archives import tarred, zipped
 from tests.support.front_door import tree
-from tests.support.project import recall_analyses
 
 DRIVE = """<!DOCTYPE html><html><head><title>Google Drive - Virus scan warning</title></head><body>
 <form id="download-form" action="{action}" method="get"><input type="submit" value="Download anyway"/>
@@ -302,7 +301,6 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
         and (tmp_path / "mine" / "testset_Vid4.tar.gz").exists()
     )
     creation.create(tmp_path / "work", creation.params_of(["benchmark"]).text)
-    recall_analyses(tmp_path / "work")
     monkeypatch.chdir(tmp_path / "work")
     assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(
         vsr("repro", "--dry")

@@ -20,7 +20,7 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
 from tests.support import shots
 from tests.support.front_door import film
-from tests.support.project import ROOT, Project, recall_analyses
+from tests.support.project import ROOT, Project
 
 METHODS = params.FILES["methods"]
 IDENTITY = {
@@ -44,7 +44,6 @@ def workspace(root, **entries):
     text = creation.params_of([]).text
     creation.create(root, yaml_editor.with_values(text, yaml_editor.values_of(text) | entries))
     creation.commit(root)
-    recall_analyses(root)
     return project_at(root)
 
 

@@ -33,7 +33,6 @@ from pipelines.runtime.scheduler.targets import stages_by_method
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.errors import VSRError
 from tests.support import forking
-from tests.support.project import recall_analyses
 
 GRAPH = """
 stages:
@@ -139,7 +138,6 @@ def root(initialised: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     (tmp_path / "dvc.yaml").write_text(GRAPH)
     (tmp_path / "work.py").write_text(WORK)
     set_params(tmp_path)
-    recall_analyses(tmp_path)
     return tmp_path
 
 

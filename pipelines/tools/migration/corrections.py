@@ -33,7 +33,7 @@ from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.dvc.lockfile import Entries, Entry
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
-from pipelines.tools.migration import unfair_results, wrong_results, wrong_trainings
+from pipelines.tools.migration import unfair_results, wrong_clips, wrong_results, wrong_trainings
 from pipelines.tools.migration.stored import Stored
 
 log = logging.getLogger(__name__)
@@ -44,8 +44,18 @@ _FAULTS: tuple[tuple[str, Callable[[Stored], bool]], ...] = (
     ("0.10", wrong_trainings.had_still_scheduler),
     ("0.10", wrong_trainings.had_other_samples),
     ("0.10", wrong_results.counted_flat_frames),
-    ("0.11", wrong_trainings.was_wrong_up_to_0_10),
-    ("0.11", wrong_results.was_wrong_up_to_0_10),
+    ("0.11", wrong_trainings.kept_initial_weights),
+    ("0.11", wrong_trainings.saw_held_out_clips),
+    ("0.11", wrong_trainings.turned_the_blur),
+    ("0.11", wrong_trainings.spanned_cuts),
+    ("0.11", wrong_trainings.lacks_attributes),
+    ("0.11", wrong_clips.has_misaligned_pairs),
+    ("0.11", wrong_clips.has_other_videos),
+    ("0.11", wrong_clips.has_other_colours),
+    ("0.11", wrong_clips.has_combing_or_wrong_motion),
+    ("0.11", wrong_clips.has_other_rate_or_primaries),
+    ("0.11", wrong_results.has_other_weights),
+    ("0.11", wrong_results.was_mistimed),
     ("0.12", unfair_results.selected_on_other_frames),
     ("0.12", unfair_results.weighed_unused_clips),
     ("0.12", unfair_results.missed_last_layer),
@@ -53,7 +63,7 @@ _FAULTS: tuple[tuple[str, Callable[[Stored], bool]], ...] = (
     ("0.12", unfair_results.had_no_masks),
     ("0.12", unfair_results.scored_one_kind_of_frame),
 )
-"""The release that corrected each fault, and the function that recognises a result which has it."""
+"""The release whose migration first looked for each fault, and the function that recognises it."""
 
 _MARKS = {releases.WRONG, digests.md5(b"a learning rate that rose towards final_rate")}
 """The migrations of 0.9 to 0.11 also wrote the second."""
@@ -76,12 +86,15 @@ def outdate(
 
 def is_wrong(stored: Stored, release: str | None) -> bool:
     """Whether what `release` has stored has a fault that a later release corrected."""
+    obstacle = None
     for corrected, has_fault in _FAULTS:
         try:
             if releases.precedes(release, corrected) and has_fault(stored):
                 return True
-        except VSRError as error:  # one damaged output must not strand the workspace
-            log.warning("%s cannot be checked for an earlier fault: %s", stored.name, error)
+        except VSRError as error:  # missing footage or a damaged output must not strand the others
+            obstacle = error
+    if obstacle:
+        log.warning("%s cannot be checked for an earlier fault: %s", stored.name, obstacle)
     return False
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from pipelines.graph.registry import kind_of, schedules
 from pipelines.graph.run import hashes
 from pipelines.graph.stage_name import StageName
-from pipelines.params import Params, Schedule
+from pipelines.params import Corpus, Params, Schedule
 from pipelines.runtime.dvc.lockfile import Entry
 
 
@@ -42,3 +42,9 @@ class Stored:
     def recipe(self) -> Schedule | None:
         """The recipe by which it was trained; None if the stage trains nothing."""
         return schedules(self.loaded).get(self.name) if kind_of(self.name).schedules else None
+
+    @property
+    def corpus(self) -> Corpus | None:
+        """The corpus whose footage it was made from; None if the stage reads no footage."""
+        reads_footage = self.stage.kind in ("split", "ingest", "given")
+        return self.loaded.corpora.get(self.stage.key) if reads_footage else None

@@ -24,7 +24,7 @@ from pipelines.runtime.dvc import lockfile, releases
 from pipelines.runtime.reuse import held_out, surveys, unsound, workspace
 from pipelines.support.errors import VSRError
 from pipelines.support.excerpt_names import clip_name, video_and_frame
-from pipelines.tools.migration import corpus_records, corrections, misread_videos
+from pipelines.tools.migration import corpus_records, corrections, wrong_clips
 
 _BARS = re.compile(r"black bars cropped, leaving (\d+)x(\d+)")
 """The conversion with which release 0.10 described the picture between the bars."""
@@ -64,7 +64,7 @@ def _misread(
     root: Path, name: str, corpus: Footage, wholes: Sequence[SourceClip]
 ) -> dict[str, str]:
     """The reason for each excerpt whose video is decoded to other frames today."""
-    reasons = misread_videos.reasons(wholes, corpus)
+    reasons = wrong_clips.reasons(wholes, corpus)
     faults: dict[str, str] = {}
     for video in held_out.videos(root, name):
         if video.inherited and video.name in reasons:

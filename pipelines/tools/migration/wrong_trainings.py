@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import logging
-
 from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.clips.levels import to_frame
@@ -15,16 +13,13 @@ from pipelines.params.own_code import entries_in
 from pipelines.support import layout
 from pipelines.support.detail import is_flat
 from pipelines.support.errors import VSRError
-from pipelines.tools.migration import repeated_footage
 from pipelines.tools.migration.rising_rates import rate_rose
 from pipelines.tools.migration.stored import Stored
-from pipelines.training import saved_network
-from pipelines.training.batches import samplers, symmetry
+from pipelines.training import left_out, saved_network
+from pipelines.training.batches import clip_sets, samplers, symmetry
 from pipelines.training.batches.shots import cuts_to_avoid
 from pipelines.training.experiment import Setup
 from pipelines.training.preflight import rehearsal
-
-log = logging.getLogger(__name__)
 
 _NOTE_OF_CUTS = "some samples span scene cuts"
 """What the releases 0.7 to 0.10 wrote into the record of such a training."""
@@ -46,20 +41,17 @@ def had_other_samples(stored: Stored) -> bool:
 
     If the clips are not here, only DUF's blur is recognised.
     """
-    root, loaded, recipe = stored.root, stored.loaded, stored.recipe
+    loaded, recipe = stored.loaded, stored.recipe
     if not isinstance(recipe, Training):
         return False
-    experiment = loaded.experiments[stored.stage.key]
-    corpus, degradation = experiment.pairs[0]  # earlier releases had only one
-    hr = root / layout.HR / corpus
-    lr = root / layout.LR / corpus / degradation
-    is_stored = degradation != IN_STEP
-    flips = is_stored and bool(recipe.allowed_flips) and not recipe.keep_misregistration
+    _, degradation = loaded.experiments[stored.stage.key].pairs[0]  # earlier releases had only one
+    flips = (
+        degradation != IN_STEP and bool(recipe.allowed_flips) and not recipe.keep_misregistration
+    )
     if not flips and not recipe.selects:
         return False
     try:
-        plain = recipe.model_copy(update={"augment": None})  # its code need not be loaded
-        source = samplers.source(plain, Store(hr), Store(lr) if is_stored else None, {})
+        source = _samples(stored, recipe)
         if flips and isinstance(source, samplers.Stored) and source.moved_by_flips:
             return True
         for view in source.views if recipe.selects else ():
@@ -73,60 +65,68 @@ def had_other_samples(stored: Stored) -> bool:
     return False
 
 
-def was_wrong_up_to_0_10(stored: Stored) -> bool:
-    """Whether the training of an experiment or a start has one of these faults.
+def kept_initial_weights(stored: Stored) -> bool:
+    """Whether its moving average kept too much of the initial weights."""
+    return stored.recipe is not None and stored.recipe.warms_up_average
 
-    - Its moving average kept too much of the initial weights.
-    - Its flips turned the blur of its LR clips.
-    - Its samples spanned scene cuts, although its recipe did not ask for that.
-    - Its saved network lacks plain attributes that the trained one needed.
-    - It has seen a copy of a test or validation clip.
-    """
-    root, loaded, name, recipe = stored.root, stored.loaded, stored.stage.key, stored.recipe
-    if recipe is None:
-        return False
-    if recipe.warms_up_average or repeated_footage.was_trained_on(root, loaded, name):
-        return True
+
+def turned_the_blur(stored: Stored) -> bool:
+    """Whether its flips turned the blur of its LR clips."""
+    loaded, recipe = stored.loaded, stored.recipe
     if not isinstance(recipe, Training):
         return False
-    setup = Setup(loaded, name, root)
-    return (
-        _flips_turned_the_blur(setup, recipe)
-        or _spanned_cuts(setup, recipe)
-        or _lacks_attributes(setup, recipe)
-    )
-
-
-def _flips_turned_the_blur(setup: Setup, recipe: Training) -> bool:
+    setup = Setup(loaded, stored.stage.key, stored.root)
     corpus, degradation = setup.entry.pairs[0]  # earlier releases had only one
     try:
         turning = setup.turning_flips(recipe, corpus, degradation)
     except VSRError:  # the clips are not here, so only built-in steps tell
-        turning = symmetry.turning_steps(setup.loaded.recipes.get(degradation, []))
+        turning = symmetry.turning_steps(loaded.recipes.get(degradation, []))
     return not turning.isdisjoint(recipe.allowed_flips)
 
 
-def _spanned_cuts(setup: Setup, recipe: Training) -> bool:
-    if recipe.within_shots is not None:
+def spanned_cuts(stored: Stored) -> bool:
+    """Whether its samples spanned scene cuts, although its recipe did not ask for that."""
+    root, name, recipe = stored.root, stored.stage.key, stored.recipe
+    if not isinstance(recipe, Training) or recipe.within_shots is not None:
         return False
-    corpus = setup.entry.corpora[0]
-    if (setup.root / layout.HR / corpus / MANIFEST).is_file():
-        cuts, _ = cuts_to_avoid(setup.loaded, corpus, recipe, setup.root / layout.HR)
+    corpus = stored.loaded.experiments[name].corpora[0]
+    if (root / layout.HR / corpus / MANIFEST).is_file():
+        cuts, _ = cuts_to_avoid(stored.loaded, corpus, recipe, root / layout.HR)
         return bool(cuts)
-    record = setup.root / layout.TRAINED / setup.name / saved_network.RECORD
+    record = root / layout.TRAINED / name / saved_network.RECORD
     return record.is_file() and _NOTE_OF_CUTS in record.read_text()
 
 
-def _lacks_attributes(setup: Setup, recipe: Training) -> bool:
+def lacks_attributes(stored: Stored) -> bool:
     """Whether a user's saved network needs plain attributes after one more step of its recipe."""
-    weights = setup.root / layout.TRAINED / setup.name / saved_network.WEIGHTS
-    if not weights.is_file():
+    weights = stored.root / layout.TRAINED / stored.stage.key / saved_network.WEIGHTS
+    if not isinstance(stored.recipe, Training) or not weights.is_file():
         return False
+    network = networks.load(weights)
+    if not is_foreign(network) or network.frozen:
+        return False
+    return rehearsal.attributes_after_a_step(network, stored.recipe).packed is not None
+
+
+def saw_held_out_clips(stored: Stored) -> bool:
+    """Whether a training that left nothing out has seen a copy of a test or validation clip."""
+    if stored.recipe is None:
+        return False
+    if left_out.find(stored.root, stored.loaded, stored.stage.key):
+        return True
+    if not isinstance(stored.recipe, Training) or not stored.recipe.selects:
+        return False
+    # Training clips may also repeat those of them that are held out to select the weights.
     try:
-        network = networks.load(weights)
-        if not is_foreign(network) or network.frozen:
-            return False
-        return rehearsal.attributes_after_a_step(network, recipe).packed is not None
-    except VSRError as error:
-        log.warning("%s is kept without a check of its attributes: %s", setup.name, error)
-        return False
+        notes = getattr(_samples(stored, stored.recipe), "notes", ())
+    except VSRError as error:  # it names the copies if no other clip remains
+        notes = [str(error)]
+    return any(clip_sets.REPEATS in note for note in notes)
+
+
+def _samples(stored: Stored, recipe: Training) -> samplers.Stored | samplers.Degraded:
+    """The source of an experiment's samples. Raises `VSRError` if its clips are not here."""
+    corpus, degradation = stored.loaded.experiments[stored.stage.key].pairs[0]
+    lr = None if degradation == IN_STEP else Store(stored.root / layout.LR / corpus / degradation)
+    plain = recipe.model_copy(update={"augment": None})  # its code need not be loaded
+    return samplers.source(plain, Store(stored.root / layout.HR / corpus), lr, {})

@@ -13,7 +13,7 @@ All code accesses these files through this module.
 | | `<height>x<width>/` | the same two files for each further LR size |
 
 Version 1 had no `_measured`: the cost was a part of `metrics.json`, and `timing.json` lay beside
-it.
+it. It is still read, because rewriting an output would cut it off from DVC's cache and remotes.
 """
 
 from __future__ import annotations
@@ -248,7 +248,7 @@ _GAP = " ({protocol}) leaves out "
 def gap_note(metric: str, protocol: str, missing: int, frames: int, reason: str) -> str:
     """The note of a result whose metric has no value on `missing` of its `frames` frames.
 
-    `Result.gaps` recognises these notes, also in the results of earlier releases.
+    `Result.gaps` recognises these notes in stored results, so their wording is part of the format.
     """
     return f"{metric}{_GAP.format(protocol=protocol)}{missing} of {frames} frames: {reason}"
 
@@ -308,14 +308,14 @@ class Timing(Record):
     disturbed: bool | None = None
     """Whether other programs competed for the cores in every timing attempt.
 
-    None if this was not checked: on a GPU, and by earlier releases.
+    None if this was not checked, as on a GPU.
     """
     prior_seconds: FiniteFloat | None = None
-    """The part of each time that computes priors; None without any, and before release 0.6."""
+    """The part of each time that computes priors; None without any."""
     without_priors: bool = False
     """Whether the times lack priors that the method needs, because their weights were missing."""
     engine: str | None = None
-    """`pytorch`. It is None for external tools, and before release 0.8."""
+    """`pytorch`. It is None for external tools."""
     native_seconds: FiniteFloat | None = None
     """The time per frame with our native CPU kernels, for the networks that can use them."""
 
@@ -346,8 +346,6 @@ class Timing(Record):
             parts.append("without priors")
         if self.engine:
             parts.append("plain PyTorch")
-        if self.may_be_native:
-            parts.append("before release 0.8 and perhaps with native kernels")
         return ", ".join(parts)
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any, Literal
+from typing import Literal
 
-from pydantic import BaseModel, model_validator
+from pydantic import BaseModel
 
 from pipelines.clips.excerpts.bars import Picture
 from pipelines.clips.video.fields import CYCLE, Fields
@@ -97,19 +97,6 @@ class Chosen(BaseModel):
     inherited: list[int] | None = optional()
     dropped: dict[Reason, Dropped] = {}
     fault: str | None = None
-
-    @model_validator(mode="before")
-    @classmethod
-    def _from_earlier_release(cls, stored: dict[str, Any]) -> dict[str, Any]:
-        """Up to 0.10, a record had one interlacing for the whole video, and always `telecine`."""
-        if not isinstance(stored, dict) or "telecine" not in stored:
-            return stored
-        order, excerpts = stored.get("field_order"), stored.get("excerpts", [])
-        interlacing = Fields(order, stored["telecine"]) if order else None
-        return stored | {
-            "excerpts": [each | {"interlacing": interlacing} for each in excerpts],
-            "inherited": [each.get("frame") for each in excerpts] or None,
-        }
 
     def why_none(self) -> str:
         """Say why the video gives no excerpt, as the end of a sentence."""

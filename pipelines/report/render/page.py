@@ -15,7 +15,7 @@ from markupsafe import Markup
 
 from pipelines.evaluation import leaks
 from pipelines.evaluation.results import Cell, current, load
-from pipelines.params import Params, splits
+from pipelines.params import Params
 from pipelines.report.analysis import (
     answer,
     claims,
@@ -73,7 +73,7 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
         VSRError: a result is damaged.
     """
     cells = leaks.marked(load(root / layout.RESULTS) if cells is None else cells, params, root)
-    by_run = _psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
+    by_run = psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
     with atomic_folder(root / layout.REPORT) as out:
         write(
             params,
@@ -93,7 +93,7 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
     return cells
 
 
-def _psnr_curves(root: Path, run_keys: set[str]) -> dict[str, Points]:
+def psnr_curves(root: Path, run_keys: set[str]) -> dict[str, Points]:
     """The PSNR curves of trainings by run key, without the trainings that have none.
 
     Only the workspace that ran a training has all of its curves. A clone gets these ones from the
@@ -193,7 +193,7 @@ def write(
         "studies": studies,
         "study_columns": preferences.COLUMNS,
         "study_method": preferences.METHOD,
-        "validations": _validation_charts(params, cells, trainings or {}, content["styles"]),
+        "validations": _validation_charts(cells, trainings or {}, content["styles"]),
         "outdated": stale,
         "outdated_columns": outdated.COLUMNS,
         "outdated_count": outdated.count(stale),
@@ -241,10 +241,7 @@ def write(
     for chart in all_charts:
         name = charts.file_name(chart.title, chart.shows)
         _write(out / "charts" / f"{name}.svg", forest.standalone(chart.chart))
-    curves_by_method = {
-        method: _relabelled(params, method, points) for method, points in (trainings or {}).items()
-    }
-    dvc_metrics.write(cells, params, out / "dvc", curves_by_method)
+    dvc_metrics.write(cells, params, out / "dvc", trainings)
 
 
 def _content(
@@ -463,10 +460,7 @@ def _cost_charts(
 
 
 def _validation_charts(
-    params: Params,
-    cells: Sequence[Cell],
-    trainings: Mapping[str, Points],
-    styles: Sequence[charts.Series],
+    cells: Sequence[Cell], trainings: Mapping[str, Points], styles: Sequence[charts.Series]
 ) -> list[Chart]:
     """The curves of PSNR during training, in one chart for all trainings on the same clips.
 
@@ -474,32 +468,13 @@ def _validation_charts(
     """
     groups: dict[str, dict[str, Points]] = {}
     for cell in cells:
-        points = _relabelled(params, cell.method, trainings.get(cell.method, {}))
-        groups.setdefault(str(cell.trained_on), {})[cell.method] = points
+        groups.setdefault(str(cell.trained_on), {})[cell.method] = trainings.get(cell.method, {})
     drawn = []
     for index, (pair, group) in enumerate(groups.items()):
         for split in "validation", "test", "train":
             svg = charts.validation(group, styles, f"{split}-{index}", split)
             drawn.append(Chart(pair, f"{split} PSNR", {}, svg))
     return _drawn(drawn)
-
-
-def _relabelled(params: Params, method: str, points: Points) -> Points:
-    """Correct the curves of releases up to 0.8, which called the PSNR on any split validation."""
-    experiment = params.experiments.get(method)
-    if experiment is None:
-        return points
-    training = experiment.training(params.profile_of(method))
-    available = splits(params.corpora[experiment.corpora[0]])
-    # A training that selects its weights holds validation clips out by itself.
-    if "validation" in available or training is None or training.selects:
-        return points
-    split = "test" if "test" in available else "train"
-    relabelled = dict(points)
-    for step, values in points.items():
-        if "validation/psnr" in values:
-            relabelled[step] = {f"{split}/psnr": values["validation/psnr"]}
-    return relabelled
 
 
 def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:

@@ -42,8 +42,7 @@ _md5 = partial(hashlib.md5, usedforsecurity=False)
 def folder_hash(folder: Path, memory: Path, label: str) -> str:
     """Hash the names and contents of all files below a folder.
 
-    The result is DVC's hash of the folder, which earlier releases recorded, except that links to
-    folders are followed.
+    The result is DVC's hash of the folder, except that links to folders are followed.
 
     Args:
         memory: an SQLite file for the hashes of single files. It only saves time.

@@ -13,9 +13,6 @@ from pipelines.support import checkout
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 
-LINKS = re.compile(r"(stages|models)/sources/(\w+)")
-"""Matches the folders of symlinks to source files that version 2 stages depended on."""
-
 CURRENT = checkout.RELEASE
 
 WRONG = digests.md5(b"a result that an earlier release got wrong")
@@ -124,17 +121,3 @@ def released(before: str = CURRENT) -> frozenset[tuple[str, str]]:
 
 def _numbers(release: str) -> list[int]:
     return [int(part) for part in release.split(".")]
-
-
-def stage_code(entry: Entry) -> set[tuple[str, str]]:
-    """The (path, hash) of a dvc.lock entry's stage fingerprint."""
-    return {
-        (path, str(item.get("md5")))
-        for path, item in by_path(entry, "deps").items()
-        if path.startswith(STAGE_CODE)
-    }
-
-
-def is_before_cells(entry: Entry) -> bool:
-    """Whether a release up to 0.6 wrote a dvc.lock entry."""
-    return bool(version(entry) or stage_code(entry) & released(before="0.7"))

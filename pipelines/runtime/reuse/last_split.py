@@ -17,10 +17,9 @@ from pipelines.support import layout
 def of_last_ingest(root: Path, name: str, pull: bool) -> list[Choice]:
     """Recover the held-out clips of the corpus `name` from its store, which dvc.lock records.
 
-    This stands in for a file in `splits/` that was deleted or never committed. Releases before 0.8
-    wrote no such file. The result is a list of one choice. It is empty if the corpus was ingested
-    without `hold_out`, or its manifest is not available. With `pull`, the manifest may come from
-    the DVC remote.
+    This stands in for a file in `splits/` that was deleted or never committed. The result is a list
+    of one choice. It is empty if the corpus was ingested without `hold_out`, or its manifest is not
+    available. With `pull`, the manifest may come from the DVC remote.
 
     Raises:
         VSRError: dvc.lock is damaged, or with `pull` the remote fails.

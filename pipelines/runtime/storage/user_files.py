@@ -32,7 +32,7 @@ _REPORT_FILES = (
     r"index\.html|report\.md|(results|outdated)\.csv|claims\.(csv|tex|svg)|curves\.json"
     r"|latex/[^/]+\.tex|charts/[^/]+\.svg|dvc/.+\.json|excerpts/[^/]+\.jpg"
 )
-"""The names in a report. Releases up to 0.10 kept no record of what `vsr report` wrote."""
+"""The names in a report. They stand in if `.vsr/` has no record of what `vsr report` wrote."""
 
 
 def check(root: Path, outputs: Iterable[Path]) -> None:
@@ -97,7 +97,7 @@ def guard_dvc() -> None:
 
 
 def _recognise(root: Path, output: Path, names: set[str]) -> set[str]:
-    """Those of the names in an output that DVC has put there, or an earlier release of ours."""
+    """Those of the names in an output that we have not recorded, but that DVC or we put there."""
     if output == root / CODE:  # DVC records this folder with whatever it has
         return {name for name in names if fingerprints.is_encoded((output / name).read_bytes())}
     cache = Cache(repository(root), pull=False)

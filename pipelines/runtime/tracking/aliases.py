@@ -57,7 +57,7 @@ class SuiteAlias:
             return cls(model, suite, branch, None, frozenset())
         plain = f"best-{suite}"
         owner = registered.tags.get(_OWNER + plain)
-        if owner is None and plain in registered.aliases:  # set by release 0.8, or by hand
+        if owner is None and plain in registered.aliases:  # as when it was set by hand
             owner = branch.default
         return cls(model, suite, branch, owner, frozenset(registered.aliases))
 

@@ -82,7 +82,7 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
         for run, tags in tracking.find_runs(experiment).items():
             if tags.get(tracking.RUN_KEY) in loggers:
                 ids.append(run.id)
-                # Colours follow params.yaml, and the runs of earlier releases have none.
+                # Colours follow params.yaml, which may have changed since the run was logged.
                 describe = (
                     stage_runs.training_tags if experiment == METHODS else stage_runs.appearance
                 )

@@ -121,8 +121,8 @@ def _unfinished_model(
 def upload(run: Run, model_id: str) -> bool:
     """Upload the files of a logged model that so far only refers to its weights by their path.
 
-    All models of releases before 0.5 are such references. A model stays one if the workspace lacks
-    the weights with its SHA-256, or they exceed `MAX_BYTES`. `run` is the run that logged it.
+    A model stays such a reference if the workspace lacks the weights with its SHA-256, or they
+    exceed `MAX_BYTES`. `run` is the run that logged it.
 
     Returns:
         Whether the model exists, uploaded or not. A user may have deleted it.

@@ -1,11 +1,12 @@
 """Keeps the projects of one MLflow store apart.
 
 The first project of a store has the model `vsr` and the experiments `vsr/…`. A later one has its
-own name instead of `vsr`. A workspace without a name, such as one of release 0.7, reads `vsr`, and
-writes there unless that belongs to a project with a name.
+own name instead of `vsr`. A workspace without a name reads `vsr`, and writes there unless that
+belongs to a project with a name.
 
 Every experiment and registered model records in its tags which project created it, and under which
 prefix. Tags survive when an experiment is renamed or deleted, so a project keeps its prefix.
+`vsr migrate` does not add missing tags, as a server also holds the projects of other workspaces.
 """
 
 from __future__ import annotations

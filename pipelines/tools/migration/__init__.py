@@ -7,7 +7,7 @@
 | `lock_update.py` | converts dvc.lock, with `lock1.py` to `lock3.py`, `stage_names.py`, `tool_checksums.py` and `corpus_records.py` |
 | `corrections.py` | outdates the results that an earlier release got wrong, which `wrong_clips.py`, `wrong_trainings.py`, `wrong_results.py` and `unfair_results.py` recognise |
 | `unsound_excerpts.py`, `unread_priors.py` | correct the files in `splits/` and params.yaml that led to such results |
-| `work.py`, `finished_runs.py` | carry over interrupted trainings, MLflow's runs and final states |
+| `work.py`, `finished_runs.py` | carry over interrupted trainings, MLflow's runs, curves and final states |
 
 Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.
 """
@@ -77,6 +77,7 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
         for line in *unsound.describe(root, before), *work.carry_over(root, before, planned):
             say(line)
         finished_runs.carry_over(root, before)
+        finished_runs.rename_curves(root, outdated)
         stage_names.remove_placeholders(root)
         journal.finish(backup)
     names = ", ".join(sorted([*outdated, *planned.edited]))

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from pipelines.clips import places, readers
+from pipelines.clips.video.fields import Fields
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import hashes
@@ -19,6 +21,27 @@ from pipelines.support.errors import VSRError
 
 _NO_SPLITS = f"{layout.CODE}/recipes/rendered.json"
 """What `ingest` depended on in 0.9 and 0.10, if its corpus had no file in `splits/`."""
+
+
+def convert_excerpts(root: Path) -> None:
+    """Give each excerpt in `splits/` its own interlacing; release 0.10 had one for a whole video.
+
+    It must precede all else that rewrites these files, which would drop the former keys.
+    """
+    for file in (root / layout.SPLITS).glob("*.json"):
+        if b'"telecine"' not in file.read_bytes():
+            continue
+        name = file.stem
+        held_out.read_record(root, name)  # refuses a damaged one
+        record = json.loads(file.read_bytes())
+        if videos := [video for video in record.get("videos", ()) if "telecine" in video]:
+            for video in videos:
+                order, excerpts = video.get("field_order"), video.get("excerpts", [])
+                for excerpt in excerpts:
+                    excerpt["interlacing"] = Fields(order, video["telecine"]) if order else None
+                video["inherited"] = [excerpt["frame"] for excerpt in excerpts] or None
+            with following_record(root, name, [f"split@{name}", f"ingest@{name}"]):
+                held_out.write_record(root, name, held_out.Record.model_validate(record))
 
 
 def record_splits(root: Path, loaded: Params) -> list[str]:

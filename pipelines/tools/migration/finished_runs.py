@@ -1,11 +1,12 @@
 """Carries what is filed under the keys of finished runs over to their converted entries.
 
-That is their runs in MLflow, and the final states from which a training can be made longer.
+That is their runs in MLflow, their curves, and the final states from which a training can be made
+longer.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,13 +15,16 @@ from pipelines.graph.key import run_key
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import Run
+from pipelines.report.render import page
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.reuse import usable_checkpoints, workspace
 from pipelines.runtime.tracking import connection, mirror, priors, stage_runs
+from pipelines.support import layout
 from pipelines.tools.migration import former_run_keys, stage_names
 from pipelines.training import saved_network
+from pipelines.training.monitoring import curves
 
 
 def carry_over(root: Path, before: Entries) -> None:
@@ -38,6 +42,31 @@ def carry_over(root: Path, before: Entries) -> None:
                 stage_by_key[key] = name
     _retag_runs(stage_by_key, entries)
     _relabel_states(root, stage_by_key, entries)
+
+
+def rename_curves(root: Path, outdated: Collection[str]) -> None:
+    """Name each PSNR curve after its split; releases up to 0.8 called it validation on any clips.
+
+    The `outdated` trainings are left out, since params.yaml may no longer tell their splits.
+    """
+    loaded = params.load(root / "params.yaml")
+    for name, experiment in loaded.experiments.items():
+        folder, recipe = root / layout.TRAINED / name, loaded.profile_of(name).training
+        available = params.splits(loaded.corpora[experiment.corpora[0]])
+        # A training that selects its weights holds validation clips out by itself.
+        if "validation" in available or recipe is None or recipe.selects:
+            continue
+        if f"train@{name}" in outdated or not (folder / saved_network.RECORD).is_file():
+            continue
+        key, split = (
+            saved_network.read(folder)["run_key"],
+            "test" if "test" in available else "train",
+        )
+        points = curves.read(root, key) or page.psnr_curves(root, {key}).get(key, {})
+        if wrong := [values for values in points.values() if "validation/psnr" in values]:
+            for values in wrong:
+                values[f"{split}/psnr"] = values.pop("validation/psnr")
+            curves.write(root, key, points)
 
 
 def check_mlflow() -> None:

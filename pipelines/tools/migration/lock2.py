@@ -6,10 +6,11 @@ Current fingerprints replace their dependencies on code. The hashes of data stay
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection
 from pathlib import Path
 
-from pipelines.graph.run import is_fingerprint
+from pipelines.graph.run import STAGE_CODE, hashes, is_fingerprint
 from pipelines.graph.settings import INHERITED_TRAINING, METHODS
 from pipelines.graph.stage_name import StageName
 from pipelines.own_code import observed
@@ -22,6 +23,9 @@ from pipelines.support import checkout
 from pipelines.support.disk import digests
 from pipelines.tools.migration import params2, stage_names
 from pipelines.workspace import yaml_editor
+
+_LINKS = re.compile(r"(stages|models)/sources/(\w+)")
+"""Matches the folders of symlinks to source files that version 2 stages depended on."""
 
 
 def convert(entries: Entries, root: Path, cache: Cache, unedited: Collection[str]) -> Entries:
@@ -50,7 +54,7 @@ def of_released_code(entries: Entries) -> Entries:
     is_earlier = release not in (None, releases.CURRENT)
     released = {}
     for name, entry in entries.items():
-        code = releases.stage_code(entry)
+        code = _stage_code(entry)
         if name != "report" and code and (is_earlier or code & releases.released()):
             released[name] = entry
     # The fingerprint of a score with the workspace's own metrics is in no list. Such a score is as
@@ -59,6 +63,16 @@ def of_released_code(entries: Entries) -> Entries:
         if name.startswith("score") and name.replace("score", "restore", 1) in released:
             released.setdefault(name, entry)
     return released
+
+
+def is_before_cells(entry: Entry) -> bool:
+    """Whether a release up to 0.6 wrote a dvc.lock entry."""
+    return bool(releases.version(entry) or _stage_code(entry) & releases.released(before="0.7"))
+
+
+def _stage_code(entry: Entry) -> set[tuple[str, str]]:
+    """The (path, hash) of a dvc.lock entry's stage fingerprint."""
+    return {dep for dep in hashes(entry, "deps").items() if dep[0].startswith(STAGE_CODE)}
 
 
 def mark_published(entries: Entries, root: Path) -> None:
@@ -88,7 +102,7 @@ def fingerprint(path: str) -> Path | None:
     """The fingerprint that replaces an old dependency on code, or None if `path` is data."""
     if is_fingerprint(Path(path)):
         return Path(path)
-    if links := releases.LINKS.fullmatch(path):
+    if links := _LINKS.fullmatch(path):
         return (
             fingerprints.STAGES if links[1] == "stages" else fingerprints.NETWORKS
         ) / f"{links[2]}.json"

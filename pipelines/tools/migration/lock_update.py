@@ -71,7 +71,7 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     entries = stage_names.convert(entries, root, loaded, work.contents)
     checksums = lock3.convert(entries, root, loaded)
     # Releases up to 0.6 made all cells and splits. They stay, whatever params.yaml now selects.
-    made = [name for name, entry in before.items() if releases.is_before_cells(entry)]
+    made = [name for name, entry in before.items() if lock2.is_before_cells(entry)]
     cells_file.keep(root, loaded, map(stage_names.renamed, [*made, *cells_file.targets(root)]))
     with _repository(root) as repo:
         entries = lock1.convert(entries, _stages(repo), plan.kept)
@@ -85,6 +85,7 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
     corrections.outdate(root, loaded, former, converted, release)
     entries.pop(CODE.name, None)  # it names the earlier release, and runs again below
     lockfile.write(root, entries)
+    corpus_records.convert_excerpts(root)
     with _repository(root) as repo:
         _cache_outputs(repo)
     splits = corpus_records.record_splits(root, loaded) if is_up_to_0_10 else []

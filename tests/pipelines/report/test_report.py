@@ -577,14 +577,11 @@ def test_a_long_degradation_is_a_list_and_own_code_is_named(tmp_path: Path) -> N
     assert (own.kind, own.model, own.experiments) == ("prior dino", "dino.py:Dino", ("mine",))
 
 
-@pytest.mark.parametrize("key", ["test/psnr", "validation/psnr"])  # the second is from release 0.8
-def test_a_curve_on_test_clips_is_not_called_validation(tmp_path: Path, key: str) -> None:
-    chosen = fabricated.params(["bi_x4"])
-    curves = {"basicvsr_bi": {1: {key: 20.0}, 2: {key: 21.0}}}
-    del chosen.corpora["parallax"].clips["validation"]
+def test_a_curve_on_test_clips_is_not_called_validation(tmp_path: Path) -> None:
+    curves = {"basicvsr_bi": {1: {"test/psnr": 20.0}, 2: {"test/psnr": 21.0}}}
     cells = reading.load(fabricated.results(tmp_path, {"basicvsr_bi": "basicvsr"}, ["bi_x4"]))
     styles = charts.series(["basicvsr_bi"], set())
-    (chart,) = page._validation_charts(chosen, cells, curves, styles)
+    (chart,) = page._validation_charts(cells, curves, styles)
     assert chart.shows == "test PSNR"
 
 

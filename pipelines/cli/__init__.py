@@ -72,13 +72,14 @@ def application() -> typer.Typer:
     from pipelines.cli.debug import debug
     from pipelines.cli.degrade_and_export import degrade, export
     from pipelines.cli.diagnose import diagnose, pick
-    from pipelines.cli.help import Group, command_class, description
+    from pipelines.cli.help import Group, command_class, description, options
     from pipelines.cli.importing import import_options
-    from pipelines.cli.migrate import migrate
+    from pipelines.cli.maintenance import clean, doctor, migrate, sources
     from pipelines.cli.networks import card, export_network
     from pipelines.cli.paper import viewers
-    from pipelines.cli.project import clean, doctor, options, report, repro, sources, ui
     from pipelines.cli.published import fetch, weights
+    from pipelines.cli.report import report, ui
+    from pipelines.cli.repro import repro
     from pipelines.cli.restore import PANELS, restore
     from pipelines.cli.scores import compare, score
     from pipelines.cli.tune import preview, tune

@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from pipelines.cli.project import Jobs, Trial
+from pipelines.cli.repro import Jobs, Trial
 from pipelines.cli.workspace import with_studies
 from pipelines.support import layout
 from pipelines.support.errors import VSRError

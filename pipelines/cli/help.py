@@ -1,12 +1,36 @@
-"""The layout of `--help`, where it differs from Typer's."""
+"""The options of `vsr` itself, and the layout of `--help` where it differs from Typer's."""
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Annotated, Any
 
+import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
+
+
+def _print_version(wanted: bool) -> None:
+    if wanted:
+        from importlib import metadata
+
+        print(f"vsr {metadata.version('vsr')}")
+        raise typer.Exit
+
+
+def options(
+    version: Annotated[
+        bool,
+        typer.Option(
+            "--version", callback=_print_version, is_eager=True, help="Print the version."
+        ),
+    ] = False,
+    debug: Annotated[
+        bool,
+        typer.Option("--debug", help="Show the traceback of an error; works with every command."),
+    ] = False,
+) -> None:
+    """The options of `vsr` itself."""
 
 
 def description(function: Callable[..., None]) -> str:

@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from pipelines.cli import project as cli
+from pipelines.cli import repro as cli
 from pipelines.runtime.scheduler import repro as scheduler
 from pipelines.support.errors import VSRError
 from pipelines.training import state

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import copy
+import json
 import os
 import re
 import shutil
 import subprocess
 import sys
-import tarfile
 from contextlib import closing
 from pathlib import Path
 
@@ -30,9 +30,9 @@ from pipelines.runtime.reuse.workspace import FinishedWork
 from pipelines.runtime.tracking import mirror
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
-from pipelines.tools import migration
 from pipelines.tools.migration import (
     corrections,
+    finished_runs,
     lock_update,
     own_imports,
     params1,
@@ -42,19 +42,14 @@ from pipelines.tools.migration import (
     stage_names,
 )
 from pipelines.training import saved_network, state
+from pipelines.training.monitoring import curves
 from pipelines.workspace import creation, yaml_editor
+from tests.pipelines.tools.migration.workspaces import changed, contents, edit, migrate, unpack
 from tests.support import moving
 
 FIRST, SECOND = "8a6e9fb", "d887e7c"
 PARAMS = Path("params.yaml")
-WARMS_UP_AVERAGE = vars(params.Schedule)["warms_up_average"]
 FILES = (PARAMS, *params.FILES.values())
-
-
-@pytest.fixture(autouse=True)
-def _environment(tmp_path, monkeypatch):
-    monkeypatch.setenv("PYTHONPATH", str(checkout.CODE))
-    monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path}/mlflow.db")
 
 
 @pytest.fixture(autouse=True)
@@ -63,40 +58,11 @@ def _averages_count_as_right(monkeypatch):
     monkeypatch.setattr(params.Schedule, "warms_up_average", False)
 
 
-def unpack(release: str, folder: Path) -> Path:
-    with tarfile.open(
-        Path(__file__).parents[3] / "released" / "workspaces" / f"{release}.tar.xz"
-    ) as archive:
-        archive.extractall(folder / release, filter="data")
-    return folder / release
-
-
 def pull(root: Path) -> None:
     """Replace the files that `git pull` replaces."""
     (root / "recipes").mkdir(exist_ok=True)
     for file in FILES:
         shutil.copyfile(checkout.SHIPPED / file, root / file)
-
-
-def edit(path: Path, old: str, new: str) -> None:
-    assert old in path.read_text()
-    path.write_text(path.read_text().replace(old, new))
-
-
-def migrate(root: Path, dry: bool = False) -> str:
-    lines: list[str] = []
-    migration.migrate(root, lines.append, dry=dry)
-    return "\n".join(lines)
-
-
-def contents(root: Path) -> dict[Path, bytes]:
-    return {file.relative_to(root): file.read_bytes() for file in root.rglob("*") if file.is_file()}
-
-
-def changed(root: Path) -> set[str]:
-    """The stages in dvc.lock that DVC would run again, except those on which nothing depends."""
-    with closing(StageGraph(root)) as graph:
-        return graph.changed(lockfile.read(root).keys() & graph.needs.keys() - {"code", "report"})
 
 
 PLACEHOLDERS = {"guides", "scratch", "none", "in_step"}
@@ -195,7 +161,6 @@ def test_later_releases_retrain_nothing_and_resume(release, tmp_path, empty):
 
 
 @pytest.mark.slow
-@pytest.mark.sampled(2)
 @pytest.mark.parametrize("footage", ["here", "elsewhere"])
 def test_a_finished_workspace_keeps_its_footage_splits_and_unnamed_cells(footage, tmp_path):
     root = unpack("ec3646d", tmp_path)
@@ -221,7 +186,6 @@ def plan_after_renaming(root, old, new):
 
 
 @pytest.mark.slow
-@pytest.mark.sampled(2)
 @pytest.mark.parametrize("edited", [False, True])
 def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
     root = unpack("be99a7e", tmp_path)
@@ -236,12 +200,18 @@ def test_results_stay_current_unless_their_network_was_edited(edited, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.long
 def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
     root = unpack("8eaa72e", tmp_path)
     splits = held_out.read(root, "own")
     (root / "splits/own.json").write_text('{"hold_out": {"test": 1}, "clips": {"a": "test"}}')
+    keys = [saved_network.read(root / "data/trained" / name)["run_key"] for name in ("net", "rose")]
+    for key in keys:
+        curves.write(root, key, {2: {"validation/psnr": 20.0, "loss": 0.1}})
     assert "have changed: train@rose." in migrate(root)
+    assert [curves.read(root, key)[2] for key in keys] == [
+        {"test/psnr": 20.0, "loss": 0.1},  # the corpus has no validation clips
+        {"validation/psnr": 20.0, "loss": 0.1},
+    ]
     assert held_out.read(root, "own") == splits  # 0.8 ignored that edit
     assert held_out.read_record(root, "own").contents.keys() == splits[0].clips.keys()
     assert changed(root) == {"check", "train@rose"}
@@ -257,35 +227,20 @@ def test_only_a_training_whose_learning_rate_rose_is_outdated(tmp_path):
     assert plan_after_renaming(root, "net", "final") == [
         "Will be reused: final (the training of net)."
     ]
+    assert "reused" not in " ".join(plan_after_renaming(root, "rose", "again"))
 
 
-@pytest.mark.slow
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("lines", "reason"),
-    [
-        (
-            "clip = self.last = clip + getattr(self, 'last', clip).mean()",
-            "an earlier release got it wrong",
-        ),
-        ("self.last = clip", None),
-    ],
-)
-def test_a_network_is_tested_again_only_if_its_state_leaked_between_clips(tmp_path, lines, reason):
-    root = unpack("be99a7e", tmp_path)
-    forward = "def forward(self, clip):\n"
-    edit(root / "networks/tiny.py", forward, f"{forward}        {lines}\n")
-    edit(
-        root / "recipes/methods.yaml",
-        "tiny:\n  quick:\n",
-        "tiny:\n  quick:\n    as_published: true\n",
-    )
-    shutil.rmtree(root / ".dvc/cache")  # without it, the edit counts as the code that ran
-    # In a process of its own, since it imports the network.
-    said = subprocess.check_output([sys.executable, "-m", "vsr", "migrate"], cwd=root, text=True)
-    assert "No finished training is outdated" in said
-    (cell,) = freshness.load_results(root)
-    assert (cell.outdated or None) == reason
+def test_curves_that_only_a_pulled_report_has_are_named_after_their_split(tmp_path):
+    root = unpack("8eaa72e", tmp_path)
+    key = saved_network.read(root / "data/trained/net")["run_key"]
+    (root / "report").mkdir(exist_ok=True)
+    (root / "report/curves.json").write_text(json.dumps({key: {"2": {"validation/psnr": 20.0}}}))
+    edit(root / PARAMS, "hold_out: {test: 1}", "hold_out: {validation: 1, test: 1}")
+    finished_runs.rename_curves(root, [])
+    assert not curves.read(root, key)
+    edit(root / PARAMS, "validation: 1, ", "")
+    finished_runs.rename_curves(root, [])
+    assert curves.read(root, key) == {2: {"test/psnr": 20.0}}
 
 
 def test_a_users_file_among_the_fingerprints_stops_the_migration_before_it_begins(tmp_path):
@@ -299,8 +254,14 @@ def test_a_users_file_among_the_fingerprints_stops_the_migration_before_it_begin
 
 
 @pytest.mark.slow
-def test_a_workspace_with_own_code_keeps_its_trainings_and_results(tmp_path):
+def test_a_workspace_with_own_code_keeps_its_trainings_results_and_runs(tmp_path, empty):
+    shutil.copy(empty, tmp_path)
     root = unpack("61e6132", tmp_path)
+    released = saved_network.read(root / "data/trained/blurred")["run_key"]
+    for key in released, "of a colleague":
+        tracking.Run.find_or_create(
+            name="blurred", run_key=key, params={}, tags={"vsr.name": "blurred"}, inputs=[]
+        )
     with pytest.raises(VSRError, match="run `vsr migrate` first"):
         releases.check_migrated(root)
     said = migrate(root)
@@ -313,9 +274,16 @@ def test_a_workspace_with_own_code_keeps_its_trainings_and_results(tmp_path):
     assert [cell.outdated for cell in cells] == [None] * 4
     assert migrate(root).startswith("Nothing to do")
 
+    # A run leaves the views for a newer one only if its run key follows from DVC's records.
+    runs = tracking.find_runs("vsr/methods").values()
+    assert {
+        tags[tracking.RUN_KEY]: mirror._is_known(Records(root), "vsr/methods", tags)
+        for tags in runs
+    } == {released: True, "of a colleague": False}
+
 
 @pytest.mark.slow
-def test_the_last_release_runs_nothing_again_and_keeps_its_runs(tmp_path):
+def test_release_0_10_runs_nothing_again_and_keeps_its_runs(tmp_path):
     root = unpack("948ef3a", tmp_path)
     shutil.move(root / "mlflow.db", tmp_path)
     stages = set(lockfile.read(root))
@@ -325,7 +293,7 @@ def test_the_last_release_runs_nothing_again_and_keeps_its_runs(tmp_path):
         "an earlier release made it, and `vsr migrate` has not run"
     }
 
-    said = migrate(root)
+    said = migrate(root, in_processes=True)
     assert "No finished training is outdated" in said and "training will resume" in said
     (resumed,) = training_plan.make(root, params.load(root / PARAMS), ["train@interrupted"]).lines
     assert resumed == "Will be resumed: interrupted (from its last checkpoint)."
@@ -374,30 +342,11 @@ def test_a_training_whose_masks_were_made_anew_stays_outdated(tmp_path):
     assert read != masks["md5"] and converted["train@guided"]["cmd"].endswith(" --priors segments")
 
 
-@pytest.mark.slow
-@pytest.mark.long
-def test_a_profile_that_only_gains_as_published_keeps_its_training(tmp_path):
-    root = unpack("948ef3a", tmp_path)
-    edit(root / "recipes/methods.yaml", "least: {options", "least: {as_published: true, options")
-    assert "No finished training is outdated" in migrate(root)
-    assert changed(root) == {"check"}
-
-
 def test_a_stage_of_the_user_with_a_name_that_we_need_is_refused(tmp_path):
     root = unpack("948ef3a", tmp_path)
     edit(root / "dvc.yaml", "  archive:", "  tool:")
     with pytest.raises(VSRError, match="has a stage `tool` of your own.*rename it"):
         plan.make(root)
-
-
-@pytest.mark.slow
-@pytest.mark.long
-def test_a_training_that_was_lost_in_its_average_is_outdated(tmp_path, monkeypatch):
-    monkeypatch.setattr(params.Schedule, "warms_up_average", WARMS_UP_AVERAGE)
-    root = unpack("be99a7e", tmp_path)  # ten steps with an `ema` of 0.99
-    assert "train@try2" in migrate(root)
-    assert [bool(cell.outdated) for cell in freshness.load_results(root)] == [True]
-    assert "reused" not in " ".join(plan_after_renaming(root, "try2", "final"))
 
 
 def test_imports_of_the_former_package_of_parts_are_rewritten():
@@ -407,24 +356,6 @@ def test_imports_of_the_former_package_of_parts_are_rewritten():
         "from models.backbones import rdg",
         "import models.diffusion.sdatc.swin",
     ]
-
-
-@pytest.mark.slow
-def test_the_mlflow_runs_of_an_earlier_release_can_be_superseded(tmp_path, empty):
-    """A run leaves the views for a newer one only if its run key follows from DVC's records."""
-    shutil.copy(empty, tmp_path)
-    root = unpack("61e6132", tmp_path)
-    released = saved_network.read(root / "data/trained/blurred")["run_key"]
-    for key in released, "of a colleague":
-        tracking.Run.find_or_create(
-            name="blurred", run_key=key, params={}, tags={"vsr.name": "blurred"}, inputs=[]
-        )
-    migrate(root)
-    records, runs = Records(root), tracking.find_runs("vsr/methods")
-    assert len(runs) == 2
-    for tags in runs.values():
-        is_known = tags[tracking.RUN_KEY] == released
-        assert mirror._is_known(records, "vsr/methods", tags) == is_known
 
 
 def test_only_what_a_correction_changes_is_outdated(tmp_path):
@@ -475,7 +406,7 @@ def test_a_graph_without_dependencies_on_steps_is_refused_and_replaced(tmp_path)
     releases.check_migrated(root)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_outdated_trainings_stay_outdated(tmp_path):
     root = unpack(SECOND, tmp_path)
     edit(root / "recipes/methods.yaml", "iterations: 2, crop: 16", "iterations: 2, crop: 12")
@@ -495,7 +426,7 @@ def test_first_release_is_continued_after_an_interruption_and_trains_nothing(tmp
 
     with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):
         patched.setattr(lock_update, "_reproduce", interrupt)
-        migrate(root)
+        migrate(root, in_processes=True)
     edit(root / PARAMS, "title: Mine", "title: Edited meanwhile")
     assert "No finished training is outdated" in migrate(root)
 
@@ -525,7 +456,6 @@ def test_edited_training_of_the_first_release_is_not_kept(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.sampled(2)
 @pytest.mark.parametrize("release", [FIRST, SECOND])
 def test_entries_removed_by_git_pull_are_added_back(release, tmp_path):
     root = unpack(release, tmp_path)

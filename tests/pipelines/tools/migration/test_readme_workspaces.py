@@ -16,15 +16,9 @@ from pipelines.runtime.reuse import freshness, training_plan
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import finished_runs
-from tests.pipelines.tools.migration.test_migrate import changed, contents, edit, migrate, unpack
+from tests.pipelines.tools.migration.workspaces import changed, contents, edit, migrate, unpack
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture(autouse=True)
-def _environment(tmp_path, monkeypatch):
-    monkeypatch.setenv("PYTHONPATH", str(checkout.CODE))
-    monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path}/mlflow.db")
 
 
 def plan_of(root, stage):
@@ -47,7 +41,7 @@ def test_only_the_wrong_results_of_a_comparison_are_outdated(tmp_path):
     with pytest.raises(VSRError, match="run `vsr migrate` first"):
         releases.check_migrated(root)
 
-    assert "have changed: train@papers_edvr." in migrate(root)
+    assert "have changed: train@papers_edvr." in migrate(root, in_processes=True)
     assert changed(root) == {"check", "train@papers_edvr"}
     assert {(cell.method, cell.outdated) for cell in freshness.load_results(root)} == {
         ("bicubic", None),
@@ -68,7 +62,7 @@ def test_only_the_wrong_results_of_a_comparison_are_outdated(tmp_path):
     assert line.endswith("papers_rdg (its degradations were bi_x4 and now are bd_x4 and bi_x4).")
 
 
-@pytest.mark.parametrize("name", [pytest.param("study", marks=pytest.mark.long), "crashed"])
+@pytest.mark.parametrize("name", ["study", "crashed"])
 def test_a_study_with_presets_retrains_nothing_even_after_the_crash_of_0_11(
     name, tmp_path, monkeypatch
 ):

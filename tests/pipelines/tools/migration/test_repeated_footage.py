@@ -5,16 +5,17 @@ import shutil
 import pytest
 import yaml
 
+from pipelines import params
 from pipelines.clips.store import Store
+from pipelines.graph.stage_name import StageName
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse import workspace
-from tests.pipelines.tools.migration.test_migrate import (  # noqa: F401
-    _environment,
-    changed,
-    migrate,
-    unpack,
-)
+from pipelines.tools.migration import corrections
+from pipelines.tools.migration.stored import Stored
+from tests.pipelines.tools.migration.workspaces import changed, edit, migrate, unpack
 from tests.support import moving
+
+pytestmark = pytest.mark.slow
 
 TRAININGS = {"train@net", "train@stepped", "train@guided"}
 
@@ -36,20 +37,22 @@ def is_outdated(root):
     return bool(workspace.today(root, workspace.FinishedWork(root)).reason("train@net"))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(("copied", "has_leaked"), [("a", True), ("d", False)])
-def test_only_a_training_on_a_copy_is_outdated(copied, has_leaked, tmp_path, empty):
-    shutil.copy(empty, tmp_path)
-    root = with_second_test_corpus(tmp_path, copied)
-    migrate(root)
-    assert changed(root) & TRAININGS == (TRAININGS if has_leaked else set())
-    assert is_outdated(root) == has_leaked
+def test_a_training_on_a_copy_is_wrong(tmp_path):
+    root = with_second_test_corpus(tmp_path, "a")
+    loaded = params.load(root / "params.yaml")
+    for name in TRAININGS:
+        assert corrections.is_wrong(Stored(root, loaded, StageName(name), {}), "0.10")
+
+
+def test_a_training_on_no_copy_is_kept_even_if_its_profile_gains_as_published(tmp_path):
+    root = with_second_test_corpus(tmp_path, "d")
+    edit(root / "recipes/methods.yaml", "least: {options", "least: {as_published: true, options")
+    assert "No finished training is outdated" in migrate(root)
+    assert not changed(root) & TRAININGS and not is_outdated(root)
     assert "data/hr/other/manifest.parquet" in str(lockfile.read(root)["train@net"])
 
 
-@pytest.mark.long
-def test_a_training_that_cannot_be_searched_keeps_its_weights_until_it_is(tmp_path, empty):
-    shutil.copy(empty, tmp_path)
+def test_a_training_that_cannot_be_searched_keeps_its_weights_until_it_is(tmp_path):
     root = with_second_test_corpus(tmp_path, "a")
     shutil.move(root / "data/hr/other", tmp_path / "elsewhere")
     migrate(root)

@@ -17,7 +17,7 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.support.disk import atomic
 from pipelines.tools.migration import corrections
 from pipelines.tools.migration.stored import Stored
-from tests.pipelines.tools.migration.test_migrate import edit, unpack
+from tests.pipelines.tools.migration.workspaces import edit, unpack
 from tests.support import moving
 
 pytestmark = pytest.mark.slow

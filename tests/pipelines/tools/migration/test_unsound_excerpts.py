@@ -1,29 +1,35 @@
 """`vsr migrate` keeps the excerpts of release 0.10, and names those that are unsound."""
 
+import json
+
+import numpy as np
 import pytest
 
 from pipelines import params
+from pipelines.clips import readers
 from pipelines.clips.excerpts.bars import Picture
 from pipelines.clips.excerpts.record import Excerpt, Treatment
 from pipelines.clips.store import Store
 from pipelines.clips.video.fields import Fields
+from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.reuse import held_out, unsound
-from pipelines.support import checkout
-from pipelines.tools.migration import unsound_excerpts
-from tests.e2e.test_footage import run
-from tests.pipelines.tools.migration.test_migrate import changed, migrate, unpack
+from pipelines.tools.migration import corpus_records, unsound_excerpts
+from tests.pipelines.tools.migration.workspaces import changed, migrate, run_stage, unpack
 
 
 def clips(root, corpus):
     stored = Store(root / "data/hr" / corpus).clips
-    return {name: (clip.attributes.split, clip.sha256) for name, clip in stored.items()}
+    return {name: clip.attributes.split for name, clip in stored.items()}
+
+
+def listed(root, name):
+    """The excerpts that the stage `ingest` would read."""
+    corpus = params.load(root / "params.yaml").corpora[name]
+    return {clip.name: clip for clip in held_out.list_clips(root, name, corpus)[0]}
 
 
 @pytest.mark.slow
-@pytest.mark.long
-def test_only_a_training_on_an_unsound_excerpt_is_outdated(tmp_path, monkeypatch):
-    monkeypatch.setenv("PYTHONPATH", str(checkout.CODE))
-    monkeypatch.setenv("VSR_IN_PROCESS", "1")
+def test_only_a_training_on_an_unsound_excerpt_is_outdated(tmp_path, monkeypatch, vsr):
     root = unpack("948ef3a-excerpts", tmp_path)
     before = {name: clips(root, name) for name in params.load(root / "params.yaml").corpora}
     held = held_out.read(root, "sound")
@@ -38,17 +44,40 @@ def test_only_a_training_on_an_unsound_excerpt_is_outdated(tmp_path, monkeypatch
     assert changed(root) == {"ingest@copies", "ingest@soft"}
     assert held_out.read(root, "sound") == held
 
-    plan = run(root, "vsr", "repro", "--dry", "train@on_sound", "train@on_soft", "train@on_copies")
+    monkeypatch.chdir(root)
+    plan = vsr("repro", "--dry", "train@on_sound", "train@on_soft", "train@on_copies").out
     assert "\n".join(faults) in plan and "on_sound" not in plan
     assert "Will be reused: on_soft" in plan
     assert "Will be retrained: on_copies (its clips changed: twos@" in plan
 
-    run(root, "vsr", "repro", "ingest@soft")
-    assert clips(root, "soft").keys() ^ before["soft"].keys() == {blurred}
+    assert listed(root, "soft").keys() ^ before["soft"].keys() == {blurred}
+    entries = lockfile.read(root)
+    entries["ingest@soft"]["outs"] = [lockfile.item("data/hr/soft", "of the next run")]
+    lockfile.write(root, entries)
     assert not unsound.describe(root, ["ingest@soft"])
+
     # Choosing again, as after adding a video, gives the same frames.
-    run(root, "dvc", "repro", "--force", "--single-item", "split@sound", "ingest@sound")
-    assert clips(root, "sound") == before["sound"]
+    run_stage(root, "split@sound")
+    today, store = listed(root, "sound"), Store(root / "data/hr/sound")
+    assert {name: clip.split for name, clip in today.items()} == before["sound"]
+    for name, clip in today.items():
+        with readers.open_clip(clip) as opened:
+            assert np.array_equal([each["rgb"] for each in opened.frames], [*store.frames(name)])
+
+
+def test_excerpts_get_the_interlacing_of_their_video(tmp_path):
+    root = unpack("948ef3a-excerpts", tmp_path)
+    file = root / "splits/sound.json"
+    record = json.loads(file.read_text())
+    record["videos"][0] |= {"field_order": "bff", "telecine": True}
+    file.write_text(json.dumps(record))
+    corpus_records.convert_excerpts(root)
+    first, second, *_ = held_out.videos(root, "sound")
+    assert first.excerpts == [Excerpt(frame=3, stamp=1536, interlacing=Fields("bff", True))]
+    assert (second.excerpts, second.inherited) == ([Excerpt(frame=3, stamp=1536)], [3])
+    converted = file.read_bytes()
+    corpus_records.convert_excerpts(root)
+    assert file.read_bytes() == converted
 
 
 BOXED = "black bars cropped, leaving 640x272"

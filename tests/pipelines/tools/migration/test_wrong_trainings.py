@@ -10,9 +10,10 @@ from skimage import data
 
 from pipelines import params
 from pipelines.graph.stage_name import StageName
+from pipelines.runtime.dvc import lockfile
 from pipelines.tools.migration import corrections
 from pipelines.tools.migration.stored import Stored
-from tests.pipelines.tools.migration.test_migrate import edit, unpack
+from tests.pipelines.tools.migration.workspaces import edit, unpack
 from tests.support import moving
 
 pytestmark = pytest.mark.slow
@@ -86,3 +87,19 @@ def test_a_network_that_needed_an_attribute(root):
         patch.chdir(other)
         patch.setenv("VSR_NETWORKS", str(other / "networks"))
         assert wrong(other) == {"net", "stepped"}
+
+
+@pytest.mark.parametrize(
+    ("line", "has_leaked"),
+    [
+        ("image = self.last = image + getattr(self, 'last', image).mean()", True),
+        ("self.last = image", False),
+    ],
+)
+def test_a_network_is_tested_again_only_if_its_state_leaked_between_clips(root, line, has_leaked):
+    forward = "def forward(self, image):\n"
+    edit(root / "networks/tiny.py", forward, f"{forward}        {line}\n")
+    loaded, entries = params.load(root / "params.yaml"), lockfile.read(root)
+    for name, is_wrong in ("restore@net-own-bi_x4", has_leaked), ("train@net", False):
+        stored = Stored(root, loaded, StageName(name), entries[name])
+        assert corrections.is_wrong(stored, None) == is_wrong

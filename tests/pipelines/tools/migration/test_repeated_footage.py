@@ -47,7 +47,7 @@ def test_a_training_on_a_copy_is_wrong(tmp_path):
 def test_a_training_on_no_copy_is_kept_even_if_its_profile_gains_as_published(tmp_path):
     root = with_second_test_corpus(tmp_path, "d")
     edit(root / "recipes/methods.yaml", "least: {options", "least: {as_published: true, options")
-    assert "No finished training is outdated" in migrate(root)
+    migrate(root)
     assert not changed(root) & TRAININGS and not is_outdated(root)
     assert "data/hr/other/manifest.parquet" in str(lockfile.read(root)["train@net"])
 

@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 
 from pipelines import params
-from pipelines.clips import readers
 from pipelines.clips.excerpts.bars import Picture
+from pipelines.clips.excerpts.reading import ExcerptReader
 from pipelines.clips.excerpts.record import Excerpt, Treatment
 from pipelines.clips.store import Store
 from pipelines.clips.video.fields import Fields
@@ -61,8 +61,9 @@ def test_only_a_training_on_an_unsound_excerpt_is_outdated(tmp_path, monkeypatch
     today, store = listed(root, "sound"), Store(root / "data/hr/sound")
     assert {name: clip.split for name, clip in today.items()} == before["sound"]
     for name, clip in today.items():
-        with readers.open_clip(clip) as opened:
-            assert np.array_equal([each["rgb"] for each in opened.frames], [*store.frames(name)])
+        *batches, _ = ExcerptReader()(clip)
+        frames = [frame["rgb"] for batch in batches for frame in batch]
+        assert np.array_equal(frames, list(store.frames(name)))
 
 
 def test_excerpts_get_the_interlacing_of_their_video(tmp_path):

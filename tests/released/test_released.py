@@ -9,6 +9,7 @@ import sqlite3
 import tarfile
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -25,7 +26,7 @@ from pipelines.evaluation import results
 from pipelines.priors import kinds
 from pipelines.restoring.speed import Speed, accelerate
 from pipelines.runtime import tracking
-from pipelines.runtime.tracking import tracked
+from pipelines.runtime.tracking import database_file, tracked
 from pipelines.support.errors import VSRError
 from pipelines.training import loop, saved_network, state
 from pipelines.training.tasks import restoration_task
@@ -69,6 +70,18 @@ def workspace(release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     return root
 
 
+@pytest.fixture
+def upgrades_here(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run `mlflow db upgrade` in this process, as importing MLflow takes longer than upgrading."""
+    from mlflow.db import commands
+
+    def run(command: list[str], **_: object) -> SimpleNamespace:
+        commands.main(command[command.index("db") + 1 :], standalone_mode=False)
+        return SimpleNamespace(returncode=0)
+
+    monkeypatch.setattr(database_file, "subprocess", SimpleNamespace(run=run))
+
+
 def gone(released: dict[str, list[str]], now: dict[str, Any]) -> list[str]:
     """The keys, and the names under a key, that no longer exist."""
     lost = [key for key in released if key not in now]
@@ -104,18 +117,27 @@ def test_fields_of_json_and_csv_stay(
     )
 
 
+_PASSED: set[tuple[bytes, bytes]] = set()
+"""The files and frames of the networks that were tested. Half are the same in several releases."""
+
+
 @pytest.mark.slow
 @each_release
 def test_networks_give_the_frames_that_they_gave(release: str, tmp_path: Path) -> None:
     given = torch.load(unpack(release, tmp_path, "networks") / "frames.pt")
     assert len(given) > 20
     for name, expected in given.items():
-        network = models.load(tmp_path / f"{name}.safetensors", expect=name.partition("-")[0])
+        file = tmp_path / f"{name}.safetensors"
+        case = file.read_bytes(), expected.numpy().tobytes()
+        if case in _PASSED:
+            continue
+        network = models.load(file, expect=name.partition("-")[0])
         if release == FIRST:  # which are converted, and must stay so
             models.save(network, tmp_path / "again.safetensors")
             network = models.load(tmp_path / "again.safetensors")
         # An eighth of a level. With other kernels of the CPU, the random RealBasicVSR differs by a quarter of that.
         assert (write.frames(network) - expected).abs().max() < 5e-4 * expected.abs().max(), name
+        _PASSED.add(case)
 
 
 def test_the_first_dcgu_is_created_by_its_options_and_learns() -> None:
@@ -206,6 +228,7 @@ def test_results_show_the_figures_that_they_showed(release: str, workspace: Path
 
 
 @each_release
+@pytest.mark.usefixtures("upgrades_here")
 def test_mlflow_has_the_runs_and_continues_them(release: str, workspace: Path) -> None:
     tracking.preflight()
     runs = {tags["vsr.name"]: run for run, tags in tracking.find_runs("vsr/methods").items()}
@@ -243,6 +266,7 @@ def test_mlflow_keeps_its_former_file(release: str, revision: str | None, worksp
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", [LAST])
+@pytest.mark.usefixtures("upgrades_here")
 def test_mlflow_ranks_the_runs_that_it_has(release: str, workspace: Path) -> None:
     tracking.preflight()
     before = tracking.find_runs(tracked.EVALUATIONS)

@@ -94,13 +94,10 @@ def version(entry: Entry) -> int | None:
     """
     if module := re.match(r"python -m stages\.(\w+)", str(entry["cmd"])):
         paths = by_path(entry, "deps")
-        return (
-            1
-            if f"stages/{module[1]}.py" in paths
-            else 2
-            if f"stages/sources/{module[1]}" in paths
-            else None
-        )
+        if f"stages/{module[1]}.py" in paths:
+            return 1
+        if f"stages/sources/{module[1]}" in paths:
+            return 2
     return None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from pathlib import Path
 
 from pipelines.graph.kinds.preflight import SOURCE
@@ -10,6 +9,7 @@ from pipelines.graph.study import checksum_file
 from pipelines.params import Params
 from pipelines.runtime.dvc import lockfile, sources
 from pipelines.runtime.dvc.lockfile import Entries
+from pipelines.support.disk import digests
 
 
 def convert(entries: Entries, root: Path, loaded: Params) -> list[str]:
@@ -29,9 +29,7 @@ def convert(entries: Entries, root: Path, loaded: Params) -> list[str]:
                 if Path(dep["path"]) == Path(source):
                     data = sources.content(dep["md5"])
                     sources.write(root, name, data)
-                    deps[index] = lockfile.item(
-                        file, hashlib.md5(data, usedforsecurity=False).hexdigest()
-                    )
+                    deps[index] = lockfile.item(file, digests.md5(data))
         if file in lockfile.by_path(entries.get(f"ingest@{name}", {}), "deps"):
             stages.append(f"{SOURCE.name}@{name}")
     return stages

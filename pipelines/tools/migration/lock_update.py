@@ -101,12 +101,9 @@ def relock(root: Path, plan: Plan, before: Entries) -> list[str]:
         stages = _stages(repo)
         changed = _record_runs(root, repo, stages.keys() & entries.keys() - {*refreshed})
         changed |= stages.keys() - lockfile.read(root).keys()
-        outdated = []
-        for name in stages.keys() & entries.keys():
-            is_training = name.startswith(lock1.TRAININGS)
-            if is_training and changed & _upstream(repo.index.graph, stages[name]):
-                outdated.append(name)
-    return sorted(outdated)
+        trainings = [name for name in stages.keys() & entries if name.startswith(lock1.TRAININGS)]
+        graph = repo.index.graph
+        return sorted(name for name in trainings if changed & _upstream(graph, stages[name]))
 
 
 def _record_runs(root: Path, repo: Repo, names: Collection[str]) -> set[str]:

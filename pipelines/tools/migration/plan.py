@@ -145,11 +145,7 @@ def make(root: Path) -> Plan | None:
     changes += lines
     moves = lock1.moves(yaml_editor.check(root, texts), root)
     texts = _other_files(root, shipped) | texts | _own_networks(root)
-    files = {
-        str(file): new
-        for file, new in texts.items()
-        if not (root / file).is_file() or _text(root / file) != new
-    }
+    files = _differing(root, texts)
     kept = lock1.unchanged(entries, old_tree)
     changes += [f"{file}: {'rewritten' if (root / file).exists() else 'new'}" for file in files]
     changes += [f"{old}: moves to {new}" for old, new in moves.items()]
@@ -188,11 +184,7 @@ def _additions(root: Path, released: int) -> Plan | None:
     # Converted entries have today's commands, which differ from those of an old clone.
     if new_stages or released or releases.has_old_graph(root):
         texts |= _other_files(root, shipped)
-    files = {
-        str(file): new
-        for file, new in texts.items()
-        if not (root / file).is_file() or _text(root / file) != new
-    }
+    files = _differing(root, texts)
     changes = [f"{file}: gets what is new" for file in files]
     corrected, lines = unread_priors.remove(root, texts | {PARAMS: _text(root / PARAMS)})
     if lines:
@@ -202,6 +194,12 @@ def _additions(root: Path, released: int) -> Plan | None:
     sources = [root / file for file in files if file.endswith(".py") and (root / file).is_file()]
     former = [syntax.read(file.read_bytes(), file.stem, False).digest for file in sources]
     return Plan(files, {}, [], [], changes, lock2.on_disk(root), former) if changes else None
+
+
+def _differing(root: Path, texts: dict[Path, str]) -> dict[str, str]:
+    """Those of the texts that their files do not have yet."""
+    present = {file: _text(root / file) for file in texts if (root / file).is_file()}
+    return {str(file): new for file, new in texts.items() if present.get(file) != new}
 
 
 def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:

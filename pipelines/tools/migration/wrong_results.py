@@ -23,7 +23,6 @@ from pipelines.runtime.dvc import lockfile
 from pipelines.support import layout
 from pipelines.support.detail import is_flat
 from pipelines.support.disk import digests
-from pipelines.support.errors import VSRError
 from pipelines.tools.migration.stored import Stored
 from pipelines.training import attributes, saved_network
 from pipelines.training.preflight import rehearsal
@@ -40,10 +39,9 @@ def leaked_state(stored: Stored) -> bool:
     stage = stored.stage
     if stage.kind not in ("restore", "score"):
         return False
-    with suppress(VSRError):  # its code cannot be read here
-        if _keeps_state(_sources_run_by(stage, stored.root, stored.loaded)):
-            return stage.kind == "score" or not _is_independent(stage.keys[0], stored.root)
-    return False
+    if not _keeps_state(_sources_run_by(stage, stored.root, stored.loaded)):
+        return False
+    return stage.kind == "score" or not _is_independent(stage.keys[0], stored.root)
 
 
 def counted_flat_frames(stored: Stored) -> bool:

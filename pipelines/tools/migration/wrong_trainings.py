@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.clips.levels import to_frame
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.degradations.draw import all_steps
-from pipelines.params import Training
+from pipelines.params import Schedule, Training
 from pipelines.params.methods import IN_STEP
+from pipelines.params.optimisation import Learning
 from pipelines.params.own_code import entries_in
 from pipelines.support import layout
 from pipelines.support.detail import is_flat
 from pipelines.support.errors import VSRError
-from pipelines.tools.migration.rising_rates import rate_rose
 from pipelines.tools.migration.stored import Stored
 from pipelines.training import left_out, saved_network
 from pipelines.training.batches import clip_sets, samplers, symmetry
@@ -28,6 +30,29 @@ _NOTE_OF_CUTS = "some samples span scene cuts"
 def had_rising_rate(stored: Stored) -> bool:
     """Whether a group's learning rate rose towards `final_rate`."""
     return stored.recipe is not None and rate_rose(stored.recipe)
+
+
+def rate_rose(recipe: Schedule) -> bool:
+    """Whether releases up to 0.8 trained this recipe with a rising learning rate.
+
+    They did if the learning rate of any trained group of parameters, or of the discriminator,
+    starts below the `final_rate` of a cosine schedule.
+    """
+    if not isinstance(recipe, Training):
+        return _starts_below_final(recipe, [1.0])
+    trained = [group for group in recipe.groups if group.frozen < recipe.iterations]
+    factors = [group.rate for group in trained if group.rate > 0]
+    if not any(group.matches("") for group in recipe.groups):
+        factors.append(1.0)  # of the parameters in no group
+    if recipe.adversarial and _starts_below_final(recipe.adversarial.discriminator, [1.0]):
+        return True
+    return _starts_below_final(recipe, factors)
+
+
+def _starts_below_final(learning: Learning, factors: Iterable[float]) -> bool:
+    if learning.schedule is not None or learning.final_rate is None:
+        return False
+    return any(learning.rate * factor < learning.final_rate for factor in factors)
 
 
 def had_still_scheduler(stored: Stored) -> bool:

@@ -13,7 +13,7 @@ from torch import nn
 from pipelines import params
 from pipelines.own_code import OwnCodeError
 from pipelines.params import Profile
-from pipelines.tools.migration.rising_rates import rate_rose
+from pipelines.tools.migration.wrong_trainings import rate_rose
 from pipelines.training import loop
 from pipelines.training.learners import Learner
 from pipelines.training.optimisation.groups import groups

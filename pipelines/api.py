@@ -272,7 +272,8 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
     Raises:
         VSRError: the workspace has no results, or one is damaged.
     """
-    from pipelines.evaluation.results import DIVERGED, LEAKED, on_same_frames
+    from pipelines.evaluation.results import DIVERGED, LEAKED
+    from pipelines.evaluation.same_frames import on_same_frames
     from pipelines.report.analysis import marks
     from pipelines.report.analysis.lineup import Lineup
     from pipelines.runtime.reuse import freshness

@@ -11,7 +11,7 @@ from safetensors.torch import load_file
 
 from models import Network
 from pipelines.graph.settings import idle
-from pipelines.params import Params, Schedule
+from pipelines.params import BaseTraining, Params
 from pipelines.runtime import ledger, placement, tracking
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used, trainer
@@ -43,7 +43,7 @@ def train(
     stage: Stage,
     loaded: Params,
     build: Callable[[], Task],
-    schedule: Schedule,
+    schedule: BaseTraining,
     create: Callable[[], Network],
     record: Record,
     out: Path,
@@ -195,7 +195,7 @@ def train(
 
 
 def _inspect(
-    build: Callable[[], Task], schedule: Schedule
+    build: Callable[[], Task], schedule: BaseTraining
 ) -> tuple[list[Note], long_clip.LongClip | None, str, bool, int]:
     """Build a task once, to find errors early and to read what the stage needs from it.
 

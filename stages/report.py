@@ -6,7 +6,7 @@ import logging
 
 from rich.console import Console
 
-from pipelines.evaluation import results
+from pipelines.evaluation import same_frames
 from pipelines.evaluation.results import Cell
 from pipelines.graph.kinds.report import REPORT
 from pipelines.params import Params
@@ -40,7 +40,7 @@ def report(job: Job) -> None:
         verify_outputs(stage)
     viewers.log(preferences.studies(ROOT, loaded, marked))
     tracked.report(job.output, marked, loaded)
-    cells = results.current(marked)
+    cells = same_frames.current(marked)
     findings = claims.findings(loaded, cells)
     outdated_methods = {cell.method for cell in marked if cell.outdated}
     tracked_claims.log(

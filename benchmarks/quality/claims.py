@@ -19,7 +19,7 @@ import pandas as pd
 
 from benchmarks.quality.diagnose import head, row
 from pipelines import params
-from pipelines.evaluation import results
+from pipelines.evaluation import results, same_frames
 from pipelines.params import controls
 from pipelines.report.analysis import claims, facts, overview, tables
 from pipelines.report.render import forest, formats
@@ -63,7 +63,7 @@ def keep(workspace: Path) -> Path:
     ):
         raise VSRError(f"{workspace} differs from the study {names[0]}: undo the edits.")
     loaded = loaded.model_copy(update={"claims": study.claims})  # they change no score
-    cells = results.current(freshness.load_results(workspace))
+    cells = same_frames.current(freshness.load_results(workspace))
     for finding in claims.findings(loaded, cells):
         if finding.why:
             raise VSRError(f"{workspace}: {finding.why}: run `dvc repro` there.")

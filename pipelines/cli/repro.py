@@ -82,7 +82,7 @@ def repro(
     It works like `dvc repro`, but can run stages in parallel on one Ray cluster.
     """
     from pipelines import params
-    from pipelines.evaluation import leaks, protocols, results
+    from pipelines.evaluation import leaks, protocols, results, same_frames
     from pipelines.params import controls
     from pipelines.runtime import ledger
     from pipelines.runtime.dvc import releases
@@ -129,7 +129,9 @@ def repro(
         print()
         whole = not targets and not skip_missing  # then DVC has just compared every stage
         if whole:
-            cells = results.current(leaks.marked(results.load(root / layout.RESULTS), loaded, root))
+            cells = same_frames.current(
+                leaks.marked(results.load(root / layout.RESULTS), loaded, root)
+            )
         else:
             cells = freshness.current_results(root, loaded)
         show_answers(loaded, cells, root)

@@ -13,4 +13,5 @@ Read `protocols.py` first: a protocol says which channel, pixels and frames coun
 - Against misleading scores: `shifts.py` finds frames that are not aligned, `misalignment.py`
   reports them, and `given_pairs.py` checks supplied pairs. `leaks.py` marks networks that may
   have been trained on their test clips. `flat_frames.py` reports frames without detail.
+  `same_frames.py` withholds the means that would compare unlike frames.
 """

@@ -23,7 +23,7 @@ from pipelines.graph.run import Run
 from pipelines.graph.sizes import CorpusSize, StoreSize
 from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
-from pipelines.params import OwnMetric, Params, Schedule, Split
+from pipelines.params import BaseTraining, OwnMetric, Params, Split
 from pipelines.support import layout
 
 _VALUE = re.compile(r"\$\{item\.(\w+)\}")
@@ -253,7 +253,7 @@ class StageKind:
     is_result: bool = False
     """Whether it writes weights, scores or the report, which `vsr submit` downloads."""
 
-    schedules: Callable[[Params], Mapping[str, Schedule | None]] | None = None
+    schedules: Callable[[Params], Mapping[str, BaseTraining | None]] | None = None
     """Returns the schedule of each of its trainings by key; None for a stage that trains nothing."""
     needs: Callable[[Params, StageName], tuple[str, str]] | None = None
     """Returns the (section, entry) of params.yaml whose weights and code must be usable before a run

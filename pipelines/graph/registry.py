@@ -12,7 +12,7 @@ from pipelines.graph.kind import Entry, Role, StageKind, Unit
 from pipelines.graph.run import FOREIGN, Run
 from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
-from pipelines.params import Params, Schedule
+from pipelines.params import BaseTraining, Params
 
 _OF_A_USER = StageKind(name=FOREIGN, position=0, description="", module=FOREIGN)
 """Stands for every stage that a user has added to dvc.yaml."""
@@ -77,9 +77,9 @@ def stages(study: Study) -> dict[str, Entry]:
     return found
 
 
-def schedules(loaded: Params) -> dict[str, Schedule]:
+def schedules(loaded: Params) -> dict[str, BaseTraining]:
     """The schedule of each stage that trains, by the stage's name."""
-    found: dict[str, Schedule] = {}
+    found: dict[str, BaseTraining] = {}
     for kind in all_kinds().values():
         of_kind = kind.schedules(loaded) if kind.schedules else {}
         found |= {kind.stage(key): schedule for key, schedule in of_kind.items() if schedule}

@@ -53,6 +53,7 @@ from pipelines.params.externals import EXTERNAL, External
 from pipelines.params.methods import (
     Adaptation,
     Baseline,
+    BaseTraining,
     Diagnosed,
     Experiment,
     Join,
@@ -60,7 +61,6 @@ from pipelines.params.methods import (
     MethodProfile,
     Passes,
     Profile,
-    Schedule,
     Start,
     Suite,
     Test,
@@ -81,9 +81,9 @@ from pipelines.params.optimisation import (
     Optimiser,
     Perceptual,
     Period,
-    Precision,
     Psnr,
     Texture,
+    TrainingPrecision,
 )
 from pipelines.params.own_metrics import OwnMetric
 from pipelines.params.priors import (

@@ -32,7 +32,7 @@ from pipelines.params.base import (
     optional,
 )
 from pipelines.params.degradations import Range, Recipe, scale_range
-from pipelines.params.optimisation import Learning, Losses, Precision, keeps_initial_weights
+from pipelines.params.optimisation import Learning, Losses, TrainingPrecision, keeps_initial_weights
 from pipelines.params.own_code import WorkspacePath, check_reference
 from pipelines.params.priors import NO_PRIOR, PriorNames, TakenPriors, names_in
 from pipelines.params.protocols import Protocols
@@ -54,7 +54,7 @@ Sparsity = PositiveInt | Literal["middle"]
 """The frames that a slow metric scores: every n-th, or only the middle one of each clip."""
 
 
-class Schedule(Learning):
+class BaseTraining(Learning):
     """The length, batches, precision and seed of a training run, with its optimiser settings."""
 
     iterations: PositiveInt
@@ -65,7 +65,7 @@ class Schedule(Learning):
     """The side of an LR patch in pixels."""
     clip_length: PositiveInt
     """The number of frames in a patch."""
-    precision: Precision
+    precision: TrainingPrecision
     """The number format of the training. `torch_default` is what BasicSR and mmagic use: float32,
     except that convolutions round their inputs to TF32 on a GPU that supports it. `tf32` needs such
     a GPU, and also rounds the inputs of matrix products. `bfloat16` and `float16` use autocast in
@@ -87,7 +87,7 @@ class Schedule(Learning):
         return not self.as_published and keeps_initial_weights(self.ema, self.iterations)
 
     @model_validator(mode="after")
-    def _check_own_periods(self) -> Schedule:
+    def _check_own_periods(self) -> BaseTraining:
         self.check_periods(self.iterations)
         return self
 
@@ -156,7 +156,7 @@ class ValidationCrop(Strict):
     crop: PositiveInt
 
 
-class Training(Schedule, Losses):
+class Training(BaseTraining, Losses):
     """The training settings of a restoration network: schedule, losses and further options."""
 
     inherits: str | None = Field(default=None, exclude=True)
@@ -473,7 +473,7 @@ class Start(GivenWeights):
     profile: Name | None = optional()
     """A profile of the method `network`, whose options apply in place of `options`."""
     corpus: Name
-    training: Schedule | None = None
+    training: BaseTraining | None = None
 
 
 class Join(Strict):

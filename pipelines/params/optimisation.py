@@ -22,7 +22,7 @@ from pydantic_core import PydanticKnownError
 from pipelines.params.base import Name, Strict, optional
 from pipelines.params.own_code import OwnCode
 
-Precision = Literal["float32", "torch_default", "tf32", "bfloat16", "float16"]
+TrainingPrecision = Literal["float32", "torch_default", "tf32", "bfloat16", "float16"]
 
 
 def _by_code(built_in: str, own: str) -> ChosenBy:

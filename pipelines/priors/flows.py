@@ -28,7 +28,7 @@ from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips.store import Clip, Frame, Store
 from pipelines.priors.feeding import computed_on
-from pipelines.priors.precision import Precision
+from pipelines.priors.precision import HalfPrecision
 from pipelines.priors.worker import PriorWorker
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.cuda import without_tf32
@@ -75,7 +75,7 @@ class Flows(PriorWorker):
             self._estimator, self._batch = raft.estimator(model, device), model.batch
         else:
             self._estimator, self._batch, exact = _dis(model), 1, True
-        self.precision: Precision = Precision(device, exact)
+        self.precision: HalfPrecision = HalfPrecision(device, exact)
 
     def _pairs(self, size: tuple[int, int]) -> int:
         """How many pairs of frames of `size` (H, W) are estimated at a time."""

@@ -21,7 +21,7 @@ def has_fast_half(device: torch.device) -> bool:
     return device.type == "cuda" and torch.cuda.get_device_capability(device) >= (7, 0)
 
 
-class Precision:
+class HalfPrecision:
     """float16 where that is fast, until a result overflows; float32 otherwise.
 
     Args:

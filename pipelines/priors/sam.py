@@ -19,7 +19,7 @@ from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from pipelines import params, weights
 from pipelines.priors.feeding import computed_on
-from pipelines.priors.precision import Precision
+from pipelines.priors.precision import HalfPrecision
 from pipelines.priors.products import use_onednn
 from pipelines.priors.sam_decoder import Decoder
 from pipelines.priors.sam_encoder import Encoder
@@ -60,7 +60,7 @@ class Segmenter:
 
     def __init__(self, model: params.Sam, device: str) -> None:
         self._model, self._device = model, device
-        self.precision = Precision(device)
+        self.precision = HalfPrecision(device)
         """Of the image encoder. The decoder, whose scores choose among the masks, has float32."""
         self._network, self._processor = _load(model)
         use_onednn(self._network.to(device))

@@ -15,7 +15,7 @@ from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import ClipAttributes, Frame, Store
 
 if TYPE_CHECKING:
-    from pipelines.priors.precision import Precision
+    from pipelines.priors.precision import HalfPrecision
 
 
 class PriorWorker(ABC):
@@ -29,7 +29,7 @@ class PriorWorker(ABC):
             clip's attributes record it.
     """
 
-    precision: Precision | None = None
+    precision: HalfPrecision | None = None
 
     def __init__(self, provenance: dict[str, Any]) -> None:
         self._provenance = provenance

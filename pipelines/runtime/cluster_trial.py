@@ -22,7 +22,7 @@ from torch.nn import functional as F
 
 import models
 from pipelines import params
-from pipelines.params import Optimiser, Schedule
+from pipelines.params import BaseTraining, Optimiser
 from pipelines.restoring.restore import restore
 from pipelines.runtime.doctor import Check
 from pipelines.runtime.ray import dvc_remote, gpus, trainer
@@ -50,7 +50,7 @@ _LIBRARIES = (
 _NODE_SECONDS = 180
 _FRAMES, _SIDE = 2, 16
 
-_SCHEDULE = Schedule(
+_SCHEDULE = BaseTraining(
     iterations=4,
     validate_every=2,
     batch=1,

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TypedDict
 
 from pipelines import params
-from pipelines.params import Schedule, Training
+from pipelines.params import BaseTraining, Training
 from pipelines.params.optimisation import OwnLoss
 from pipelines.training.monitoring import COLLAPSE, Metrics
 from pipelines.training.optimisation.selection import Outcome
@@ -56,7 +56,7 @@ _UNKNOWN_AIM = Margins(1.0, 3.0)
 _PERCEPTION = Margins(3.0, 6.0)
 
 
-def margins(recipe: Schedule) -> Margins:
+def margins(recipe: BaseTraining) -> Margins:
     """Return a recipe's margins, which are wide if it aims at something other than PSNR."""
     if not isinstance(recipe, Training):
         return _PIXELS
@@ -73,7 +73,7 @@ def margins(recipe: Schedule) -> Margins:
     return _PIXELS
 
 
-def average_may_lag(recipe: Schedule, steps: int) -> bool:
+def average_may_lag(recipe: BaseTraining, steps: int) -> bool:
     """Whether a moving average spans more than a tenth of a training of that many steps."""
     if recipe.ema is None or recipe.warms_up_average:
         return False
@@ -81,7 +81,7 @@ def average_may_lag(recipe: Schedule, steps: int) -> bool:
 
 
 def find(
-    recipe: Schedule, outcome: Outcome | None, evidence: Evidence, *, with_scores: bool = True
+    recipe: BaseTraining, outcome: Outcome | None, evidence: Evidence, *, with_scores: bool = True
 ) -> list[str]:
     """Return a sentence, without its full stop, for each way in which a training has failed.
 
@@ -101,7 +101,7 @@ def find(
     return [f"{ended}, probably because {_likely_cause(recipe, outcome)}"]
 
 
-def _unmoved_rate(recipe: Schedule, learner: str) -> str:
+def _unmoved_rate(recipe: BaseTraining, learner: str) -> str:
     learning: params.Learning = recipe
     whose = "the"
     if learner == "discriminator" and isinstance(recipe, Training) and recipe.adversarial:
@@ -115,7 +115,7 @@ def _unmoved_rate(recipe: Schedule, learner: str) -> str:
 
 
 def _lagging_average(
-    recipe: Schedule, outcome: Outcome, evidence: Evidence, with_scores: bool
+    recipe: BaseTraining, outcome: Outcome, evidence: Evidence, with_scores: bool
 ) -> list[str]:
     if recipe.ema is None or "psnr" not in evidence["unaveraged"]:
         return []
@@ -135,7 +135,9 @@ def _lagging_average(
     ]
 
 
-def _shortfalls(recipe: Schedule, outcome: Outcome, last: Metrics, with_scores: bool) -> list[str]:
+def _shortfalls(
+    recipe: BaseTraining, outcome: Outcome, last: Metrics, with_scores: bool
+) -> list[str]:
     """Return phrases such as "1.20 dB below bicubic" for the baselines that the result misses."""
     allowed = margins(recipe)
     found = []
@@ -167,7 +169,7 @@ def _below(decibels: float, with_scores: bool) -> str:
     return f"{decibels:.2f} dB below" if with_scores else "below"
 
 
-def _likely_cause(recipe: Schedule, outcome: Outcome) -> str:
+def _likely_cause(recipe: BaseTraining, outcome: Outcome) -> str:
     """Guess from the course of the validation why a training is bad, and say what to try."""
     progress = outcome["last_psnr"] - outcome["initial_psnr"]
     if abs(progress) < 0.01:

@@ -15,7 +15,7 @@ from models.common.registry import is_foreign, takes_shortcuts
 from models.diffusion.prompted import Prompted
 from models.native.convolution import use_native
 from pipelines.networks import duplicate, set_layout
-from pipelines.params import Learning, Schedule, Training
+from pipelines.params import BaseTraining, Learning, Training
 from pipelines.params.optimisation import OwnOptimiser
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.uploads import gpu_module
@@ -96,7 +96,7 @@ class Learner:
             module for module in network.modules() if isinstance(module, GuidedDeformConv)
         ]
 
-    def begin(self, schedule: Schedule, device: torch.device, sharded: bool = False) -> None:
+    def begin(self, schedule: BaseTraining, device: torch.device, sharded: bool = False) -> None:
         """Move the network to `device`, and create the optimiser and the moving average.
 
         Call it before any step, and before `restore`.

@@ -1,6 +1,6 @@
 """The training loop: plain PyTorch, in one process or as one rank of several.
 
-A `Task` says what is trained, a `Schedule` how long and how fast. The loop knows nothing of files,
+A `Task` says what is trained, a `BaseTraining` how long and how fast. The loop knows nothing of files,
 trackers or clusters: it passes metrics, images and states to callbacks. On a CPU, a run that
 resumes from a state ends with the same weights as an uninterrupted one. On a GPU no two runs do,
 because CUDA sums some gradients in no fixed order.
@@ -20,7 +20,7 @@ import torch
 from torch import Tensor, distributed, nn
 
 from models import Network, checkpoints
-from pipelines.params import Schedule, Training
+from pipelines.params import BaseTraining, Training
 from pipelines.restoring.compilation import compiler_errors
 from pipelines.restoring.speed import tensor_float
 from pipelines.support.errors import VSRError
@@ -42,7 +42,7 @@ _VALIDATION_TIMEOUT = timedelta(days=7)
 @compiler_errors()
 def fit(
     task: Task,
-    schedule: Schedule,
+    schedule: BaseTraining,
     *,
     rank: int = 0,
     world: int = 1,
@@ -95,7 +95,7 @@ def fit(
         VSRError: there are more ranks than samples, the state belongs to another run, a loss or
             gradient is not finite, the device lacks the precision, or this machine cannot compile a
             network.
-        TooLarge: a micro-batch does not fit into the memory of the GPU.
+        BatchTooLarge: a micro-batch does not fit into the memory of the GPU.
     """
     device = torch.device(device)
     parts = divide(schedule.batch, rank, world, microbatch)

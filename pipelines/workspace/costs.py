@@ -17,7 +17,7 @@ def stages(loaded: Params) -> int:
     return len(registry.stages(Study(loaded)))
 
 
-def trainings(loaded: Params) -> list[params.Schedule]:
+def trainings(loaded: Params) -> list[params.BaseTraining]:
     """The training schedules of all initial checkpoints and experiments that have one."""
     return list(schedules(loaded).values())
 

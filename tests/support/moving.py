@@ -7,7 +7,7 @@ from pathlib import Path
 import numpy as np
 
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
-from pipelines.params import Schedule, Training
+from pipelines.params import BaseTraining, Training
 
 HEIGHT, WIDTH, FRAMES = 64, 96, 6
 MOTION = np.array([1.75, -1.25])
@@ -110,7 +110,7 @@ def masks_store(lr: Store, path: Path) -> Store:
     return store(path, clips)
 
 
-def schedule(**changes: object) -> Schedule:
+def schedule(**changes: object) -> BaseTraining:
     values: dict[str, object] = {
         "iterations": 4,
         "batch": 4,
@@ -127,7 +127,7 @@ def schedule(**changes: object) -> Schedule:
         "validate_every": 2,
         "seed": 0,
     }
-    return Schedule(**{**values, **changes})  # type: ignore[arg-type]
+    return BaseTraining(**{**values, **changes})  # type: ignore[arg-type]
 
 
 def training(**changes: object) -> Training:

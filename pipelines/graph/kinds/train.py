@@ -10,7 +10,7 @@ from pipelines.graph.kind import Entry, Input, Param, Read, Role, Splits, StageK
 from pipelines.graph.kinds import guidance, held_out, shared
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
-from pipelines.params import Params, Schedule
+from pipelines.params import BaseTraining, Params
 from pipelines.params.methods import IN_STEP, SCRATCH
 from pipelines.params.references import MOST_STORES
 from pipelines.support import layout
@@ -58,7 +58,7 @@ def _seed(experiment: Mapping[str, Any], run: Run) -> Mapping[str, Any]:
     return {} if experiment.get("seed") is None else {"training.seed": experiment["seed"]}
 
 
-def _schedules(loaded: Params) -> dict[str, Schedule | None]:
+def _schedules(loaded: Params) -> dict[str, BaseTraining | None]:
     return {name: loaded.profile_of(name).training for name in loaded.experiments}
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pipelines.params import Params, Schedule
+from pipelines.params import BaseTraining, Params
 from pipelines.params.methods import SCRATCH
 
 
@@ -39,5 +39,5 @@ def _start(loaded: Params, name: str) -> str:
     return f"the weights {start.weights}" if start.weights else name
 
 
-def _steps(schedule: Schedule) -> str:
+def _steps(schedule: BaseTraining) -> str:
     return f"{schedule.iterations:,} step{'s' * (schedule.iterations != 1)}"

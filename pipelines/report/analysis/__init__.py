@@ -2,7 +2,7 @@
 
 Read `tables/parts.py` first. It defines the types that the others use: `Pair`, a corpus under a
 degradation, and `Heading`, how a metric is displayed. Functions that rank or judge expect results
-from `results.current`, which leaves out outdated results and means over unlike frames.
+from `same_frames.current`, which leaves out outdated results and means over unlike frames.
 
 - `tables/`: the ranked tables of suites and of clips.
 - `statistics.py`: paired differences with their intervals, over clips and seeds.

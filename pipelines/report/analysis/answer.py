@@ -187,9 +187,8 @@ class Answer:
             if contender.behind is None or own is None or own.without_priors:
                 continue
             same_machine = (own.hardware, own.threads) == (timing.hardware, timing.threads)
-            same_engine = own.may_be_native == timing.may_be_native
             is_faster = own.seconds_per_frame < FASTER * timing.seconds_per_frame
-            if same_machine and same_engine and is_faster:
+            if same_machine and is_faster:
                 yield contender, contender.behind, own.seconds_per_frame / timing.seconds_per_frame
 
     def _choice(self) -> tuple[Contender, float]:

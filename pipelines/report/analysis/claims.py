@@ -321,7 +321,7 @@ def _by_clip(
         scores = cell.protocols[protocol]
         found = overview.by_clip(scores, claim.metric)
         reason = scores.skipped.get(claim.metric)
-        if found and reason:  # see `results.on_same_frames`
+        if found and reason:  # see `same_frames.on_same_frames`
             raise _Incomplete(f"{where} has no mean of {claim.metric}, as {reason}")
         if not found:
             raise _Incomplete(

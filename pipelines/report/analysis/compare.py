@@ -84,7 +84,7 @@ def compare(
 
     Args:
         params: params.yaml, which names the methods and the pairs.
-        cells: the results, from `results.current`.
+        cells: the results, from `same_frames.current`.
         methods: experiments and baselines; the first is the reference.
         metrics: names of metrics; None for `_usual_metrics`.
         corpora, degradations: the pairs to compare on; all tested ones if empty.

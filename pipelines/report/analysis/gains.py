@@ -40,7 +40,7 @@ def of_cells(
 ) -> dict[tuple[str, str, str], Gain]:
     """Return the gain and rank of each result, by (method, corpus, degradation).
 
-    `cells` come from `results.current`, and are scored by their corpus's first protocol. A result
+    `cells` come from `same_frames.current`, and are scored by their corpus's first protocol. A result
     is left out if it lacks the metric or does not compete. All are left out if the metric has no
     known direction. The results of each pair are ordered as in `best_first`, references last.
     """

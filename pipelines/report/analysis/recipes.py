@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from humanize import natural_list
 from pydantic import BaseModel
 
-from pipelines.params import Choice, Schedule, Step
+from pipelines.params import BaseTraining, Choice, Step
 from pipelines.params.own_code import OwnCode
 from pipelines.support.console.notes import counted
 
@@ -166,7 +166,7 @@ def _plain_step(step: Step) -> str:
     return text if keys["scale"] == 1 else f"{text}, downscaling by {_value(keys['scale'])}"
 
 
-def training(schedule: Schedule) -> str:
+def training(schedule: BaseTraining) -> str:
     """Describe a training: its length, batches and seed, and each part that is a user's code."""
     size = f"{schedule.clip_length} × {schedule.crop} × {schedule.crop}"
     steps, crops = counted(schedule.iterations, "step"), counted(schedule.batch, "crop")

@@ -253,7 +253,7 @@ class Summary:
 def summaries(params: Params, cells: Sequence[Cell]) -> list[Summary]:
     """Build one table for each metric that ranks a test pair; see `answer.by_metric`.
 
-    `cells` come from `results.current`. Methods are ordered by the first column that has them, and
+    `cells` come from `same_frames.current`. Methods are ordered by the first column that has them, and
     by their rank there. The references come last.
     """
     return [_summary(params, each, cells) for each in answer.by_metric(params, cells, fewest=1)]

@@ -14,7 +14,8 @@ from typing import Any
 from markupsafe import Markup
 
 from pipelines.evaluation import leaks
-from pipelines.evaluation.results import Cell, current, load
+from pipelines.evaluation.results import Cell, load
+from pipelines.evaluation.same_frames import current
 from pipelines.params import Params
 from pipelines.report.analysis import (
     answer,

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 import pandas as pd
 
 from pipelines.clips.store import MANIFEST, Store
-from pipelines.evaluation.results import Cell, current
+from pipelines.evaluation.results import Cell
+from pipelines.evaluation.same_frames import current
 from pipelines.params import Params
 from pipelines.report.analysis import tables
 from pipelines.report.viewers import votes

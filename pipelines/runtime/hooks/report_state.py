@@ -74,11 +74,8 @@ def _subject(root: Path) -> dict[str, str]:
 
 
 def _is_unreported(root: Path, state: Mapping[str, object]) -> bool:
-    """Whether the git branch or the scores have changed since the report last updated MLflow.
-
-    Release 0.8 recorded neither, so its state counts as unchanged.
-    """
-    return "reported" in state and state["reported"] != _subject(root)
+    """Whether the git branch or the scores have changed since the report last updated MLflow."""
+    return bool(state) and state.get("reported") != _subject(root)
 
 
 def _has_runs(root: Path, runs: list[str]) -> bool:

@@ -13,7 +13,7 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines.support.errors import VSRError, mistake
 from pipelines.support.machine.memory import is_out_of_gpu_memory
-from pipelines.training.batches.microbatches import TooLarge
+from pipelines.training.batches.microbatches import BatchTooLarge
 
 _MAX_FAILURES = 3
 """The number of failures without a new checkpoint after which a training is abandoned."""
@@ -77,7 +77,7 @@ def remove_reservations() -> None:
 def worker_error(error: TrainingFailedError) -> Exception:
     """Find out why a training's workers stopped, and return the exception to restart for.
 
-    That is a worker's `TooLarge`, `MoreWorkersFit` or `TrialStop`, if one was raised. Otherwise it
+    That is a worker's `BatchTooLarge`, `MoreWorkersFit` or `TrialStop`, if one was raised. Otherwise it
     is `error` itself, as after a lost worker. If a restart cannot help, an error is raised.
 
     Raises:
@@ -86,7 +86,7 @@ def worker_error(error: TrainingFailedError) -> Exception:
     """
     failures = error.worker_failures.values() if isinstance(error, WorkerGroupError) else ()
     for failure in failures:
-        if isinstance(failure, TooLarge) and failure.samples > 1:
+        if isinstance(failure, BatchTooLarge) and failure.samples > 1:
             return failure
         if isinstance(failure, VSRError):
             raise failure from None

@@ -14,7 +14,7 @@ import os
 import psutil
 import ray
 
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.runtime.resources import parallel_stages
 from pipelines.support import settings
 from pipelines.support.machine import cuda
@@ -62,7 +62,7 @@ def fraction() -> float:
     return 1 / count if is_crowded else 1.0
 
 
-def is_small(schedule: Schedule) -> bool:
+def is_small(schedule: BaseTraining) -> bool:
     """Whether a training has so few pixels that it may share a GPU, if its networks are small too."""
     step = schedule.batch * schedule.clip_length * schedule.crop**2
     return step <= _SMALL_STEP and step * schedule.iterations <= _SMALL_TRAINING

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 import ray
 
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.runtime.ray import gpus, sharing
 from pipelines.runtime.ray.priority import count_fitting, nodes_without_trainings
 from pipelines.runtime.resources import parallel_stages
@@ -144,7 +144,7 @@ def _useful_workers(batch: int, most: int) -> int:
     return math.ceil(batch / math.ceil(batch / max(1, most)))
 
 
-def workers_for(schedule: Schedule, parameters: int | None = None) -> Workers:
+def workers_for(schedule: BaseTraining, parameters: int | None = None) -> Workers:
     """Call `Workers.from_environment`, but refuse a long CPU training unless `VSR_GPUS` is 0.
 
     A small training among parallel stages gets one worker that shares its GPU. For that, pass the
@@ -168,7 +168,7 @@ def workers_for(schedule: Schedule, parameters: int | None = None) -> Workers:
     return workers
 
 
-def stages_that_fit(schedules: Collection[Schedule]) -> int:
+def stages_that_fit(schedules: Collection[BaseTraining]) -> int:
     """How many stages can run at a time on the cluster's GPUs; 1 without GPUs.
 
     `schedules` are those of the trainings to run. If all are small, stages share GPUs. Otherwise

@@ -33,7 +33,7 @@ from ray.train.torch import TorchTrainer
 from torch.nn.modules.batchnorm import _BatchNorm
 
 from models.checkpoints import FROZEN
-from pipelines.params import Schedule, Training
+from pipelines.params import BaseTraining, Training
 from pipelines.runtime import ledger, shortcuts
 from pipelines.runtime.ray import devices_used, gpus, worker_calls
 from pipelines.runtime.ray.checkpoint_copies import copying
@@ -59,7 +59,7 @@ from pipelines.support import settings
 from pipelines.support.console import status
 from pipelines.support.machine import numerics
 from pipelines.support.machine.cpu import keep_freed_memory
-from pipelines.training.batches.microbatches import TooLarge
+from pipelines.training.batches.microbatches import BatchTooLarge
 from pipelines.training.failures import margins
 from pipelines.training.loop import fit
 from pipelines.training.monitoring import Images, Metrics, system
@@ -85,7 +85,7 @@ class _Config(TypedDict):
 
     driver: Driver
     build: Callable[[], Task]
-    schedule: Schedule
+    schedule: BaseTraining
     tracker: Tracker | None
     workers: Workers
     microbatch: int | None
@@ -113,7 +113,7 @@ def _check_gpu() -> None:
 
 def run(
     build: Callable[[], Task],
-    schedule: Schedule,
+    schedule: BaseTraining,
     *,
     name: str,
     storage: Path,
@@ -230,7 +230,7 @@ def _train_on_cluster(
             if workers.gpu or config["checkpoint"].exists():  # it grows again at a checkpoint
                 running = replace(running, count=workers.obtainable(schedule.batch))
             continue
-        if isinstance(failure, TooLarge):
+        if isinstance(failure, BatchTooLarge):
             # All workers restart, because the others may be in the middle of an exchange.
             config["microbatch"] = half = math.ceil(failure.samples / 2)
             say(

@@ -10,7 +10,7 @@ import logging
 from pathlib import Path
 
 from pipelines import params
-from pipelines.evaluation import leaks, results
+from pipelines.evaluation import leaks, results, same_frames
 from pipelines.evaluation.results import Cell
 from pipelines.runtime import failed_seeds
 from pipelines.runtime.dvc import cells_file, releases
@@ -74,7 +74,7 @@ def without_outdated(cells: list[Cell], loaded: params.Params) -> list[Cell]:
 
     for line in outdated.lines(loaded, cells):
         log.warning(line)
-    return results.current(cells)
+    return same_frames.current(cells)
 
 
 def _why_outdated(today: Today, path: str, md5: str | None, writers: list[str]) -> str | None:

@@ -11,7 +11,7 @@ from pipelines.graph.key import changed_clips, changed_settings_or_code, run_key
 from pipelines.graph.registry import creates_by_training, kind_writing
 from pipelines.graph.run import Run
 from pipelines.graph.stage_name import StageName
-from pipelines.params import Params, Schedule
+from pipelines.params import BaseTraining, Params
 from pipelines.params.optimisation import OwnSchedule
 from pipelines.runtime import experiments
 from pipelines.runtime.reuse import usable_checkpoints, workspace
@@ -154,7 +154,7 @@ def _describe_progress(root: Path, today: Today, stage: str) -> str | None:
     return f"Will be continued: {name} ({steps})."
 
 
-def _why_not_continued(today: Today, stage: str, schedule: Schedule) -> str | None:
+def _why_not_continued(today: Today, stage: str, schedule: BaseTraining) -> str | None:
     """Why a training that was only made longer starts again; None after any other edit."""
     old, new = today.index.keys.of(today.files.locked[stage]), today.key(stage)
     done = old.settings.get(usable_checkpoints.ITERATIONS, schedule.iterations)

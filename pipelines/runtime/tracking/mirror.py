@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from pipelines.evaluation import results
+from pipelines.evaluation import results, same_frames
 from pipelines.evaluation.results import Cell
 from pipelines.graph import registry
 from pipelines.graph.key import run_key
@@ -65,7 +65,7 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
         shown = {cell.method for cell in cells}
     ids = []
     has_trainings = False
-    for experiment, loggers in _loggers(report, results.current(cells), loaded).items():
+    for experiment, loggers in _loggers(report, same_frames.current(cells), loaded).items():
         found = {
             tags.get(tracking.RUN_KEY)
             for tags in tracking.find_runs(experiment, "status = 'FINISHED'").values()

@@ -10,7 +10,8 @@ from pathlib import Path
 from statistics import fmean
 
 from pipelines.evaluation import metrics
-from pipelines.evaluation.results import Cell, current
+from pipelines.evaluation.results import Cell
+from pipelines.evaluation.same_frames import current
 from pipelines.params import Params, workspace
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.tracking import models

@@ -90,7 +90,7 @@ def update(
     Args:
         report: the run that gets the page of ranks.
         runs: the evaluations of this git branch, with their tags.
-        cells: the results, from `results.current`.
+        cells: the results, from `same_frames.current`.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.

@@ -7,7 +7,8 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 
-from pipelines.evaluation.results import Cell, current
+from pipelines.evaluation.results import Cell
+from pipelines.evaluation.same_frames import current
 from pipelines.params import Params, workspace
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.branches import Branch

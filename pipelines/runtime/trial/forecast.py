@@ -14,7 +14,7 @@ from humanize import naturalsize
 from pipelines import params
 from pipelines.graph import registry
 from pipelines.graph.kind import Entry, Unit
-from pipelines.params import Params, Schedule
+from pipelines.params import BaseTraining, Params
 from pipelines.runtime import ledger
 from pipelines.runtime.dvc import cells_file, lockfile
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
@@ -65,7 +65,7 @@ def of_clips(seconds: float, works: Sequence[Work], factor: float, cluster: Clus
 
 
 def of_training(
-    seconds: float, work: Work, tried: int, schedule: Schedule, factor: float
+    seconds: float, work: Work, tried: int, schedule: BaseTraining, factor: float
 ) -> Estimate:
     """Scale a training of `tried` steps to its `schedule`, and to `factor` times the validation."""
     fixed = max(0.0, seconds - tried * work.seconds - 2 * work.validation)
@@ -194,7 +194,7 @@ def _read_by(training: str, graph: Graph, estimates: Mapping[str, Estimate]) -> 
     return sum(estimates[need].size for need in graph[training] if need in estimates)
 
 
-def _cluster(jobs: int | None, schedules: Sequence[Schedule]) -> Cluster:
+def _cluster(jobs: int | None, schedules: Sequence[BaseTraining]) -> Cluster:
     import ray
     from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from pipelines.graph.registry import kind_of, schedules
 from pipelines.graph.run import hashes
 from pipelines.graph.stage_name import StageName
-from pipelines.params import Corpus, Params, Schedule
+from pipelines.params import BaseTraining, Corpus, Params
 from pipelines.runtime.dvc.lockfile import Entry
 
 
@@ -39,7 +39,7 @@ class Stored:
         return self.root / next(iter(hashes(self.entry, "outs")), "")
 
     @cached_property
-    def recipe(self) -> Schedule | None:
+    def recipe(self) -> BaseTraining | None:
         """The recipe by which it was trained; None if the stage trains nothing."""
         return schedules(self.loaded).get(self.name) if kind_of(self.name).schedules else None
 

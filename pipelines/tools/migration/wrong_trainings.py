@@ -9,7 +9,7 @@ from pipelines import networks
 from pipelines.clips.levels import to_frame
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.degradations.draw import all_steps
-from pipelines.params import Schedule, Training
+from pipelines.params import BaseTraining, Training
 from pipelines.params.methods import IN_STEP
 from pipelines.params.optimisation import Learning
 from pipelines.params.own_code import entries_in
@@ -32,7 +32,7 @@ def had_rising_rate(stored: Stored) -> bool:
     return stored.recipe is not None and rate_rose(stored.recipe)
 
 
-def rate_rose(recipe: Schedule) -> bool:
+def rate_rose(recipe: BaseTraining) -> bool:
     """Whether releases up to 0.8 trained this recipe with a rising learning rate.
 
     They did if the learning rate of any trained group of parameters, or of the discriminator,

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from models.common.threads import limit_threads
 from pipelines import params
-from pipelines.evaluation import results
+from pipelines.evaluation import results, same_frames
 from pipelines.graph.kinds.score import SCORE
 from pipelines.report.analysis import footage_ranking
 from pipelines.report.render import player
@@ -78,7 +78,7 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
         environment,
         [SCORE.stage(method, suite.corpora[0], suite.degradations[0]) for method in suite.methods],
     )
-    cells = results.current(results.load(root / layout.RESULTS))
+    cells = same_frames.current(results.load(root / layout.RESULTS))
     reported = (
         each.found.level for each in footage_ranking.answers(loaded, cells) if each.suite == NAME
     )

@@ -31,7 +31,7 @@ Steps take their samples in order. With only one each, cores would stand idle be
 """
 
 
-class TooLarge(VSRError):
+class BatchTooLarge(VSRError):
     """A micro-batch of `samples` did not fit into the memory of the GPU."""
 
     def __init__(self, samples: int) -> None:

@@ -41,7 +41,7 @@ def steps_in(
         VSRError: not even one sample fits into the GPU.
     """
     from pipelines.support.machine.memory import is_out_of_gpu_memory
-    from pipelines.training.batches.microbatches import TooLarge
+    from pipelines.training.batches.microbatches import BatchTooLarge
 
     share = -(-training.batch // workers)
     samples = min(share, settings.TRAIN_MICROBATCH.get() or share)
@@ -53,7 +53,7 @@ def steps_in(
             if not is_out_of_gpu_memory(error):
                 raise
             if samples == 1:
-                raise TooLarge(1) from error
+                raise BatchTooLarge(1) from error
         samples = -(-samples // 2)  # the training also halves a micro-batch that does not fit
 
 

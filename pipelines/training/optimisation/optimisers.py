@@ -11,7 +11,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from pipelines.params import Learning, Optimiser, Schedule
+from pipelines.params import BaseTraining, Learning, Optimiser
 from pipelines.params.optimisation import OwnSchedule
 from pipelines.training.optimisation import schedules
 from pipelines.training.optimisation.muon import Muon
@@ -58,7 +58,7 @@ class Optimisation:
         self._groups = groups
         self._parameters = parameters_in(groups)
 
-    def begin(self, schedule: Schedule, sharded: bool) -> None:
+    def begin(self, schedule: BaseTraining, sharded: bool) -> None:
         """Create the optimiser. The parameters must be on their device, in their final layout.
 
         Args:

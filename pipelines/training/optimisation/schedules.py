@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 
-from pipelines.params import Learning, Schedule, Training
+from pipelines.params import BaseTraining, Learning, Training
 
 
 def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) -> float:
@@ -39,14 +39,14 @@ def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) ->
     return warm * cosine(step, iterations, highest, final)
 
 
-def learnings_of(schedule: Schedule) -> list[Learning]:
+def learnings_of(schedule: BaseTraining) -> list[Learning]:
     """Return the settings of each network that a recipe trains: its own, and a discriminator's."""
     if isinstance(schedule, Training) and schedule.adversarial:
         return [schedule, schedule.adversarial.discriminator]
     return [schedule]
 
 
-def has_cosine_over_all_steps(schedule: Schedule) -> bool:
+def has_cosine_over_all_steps(schedule: BaseTraining) -> bool:
     """Whether a cosine without `periods` makes every step's learning rate depend on `iterations`."""
     for learning in learnings_of(schedule):
         factor = max(learning.group_factors) if isinstance(learning, Training) else 1.0

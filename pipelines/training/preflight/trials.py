@@ -14,7 +14,7 @@ from torch.nn import functional as F
 
 from models import Network
 from pipelines.own_code import OwnCodeError
-from pipelines.params import Learning, Profile, Schedule, Start, Training
+from pipelines.params import BaseTraining, Learning, Profile, Start, Training
 from pipelines.params.optimisation import OwnDiscriminator, OwnLoss, OwnOptimiser, OwnSchedule
 from pipelines.params.own_code import OwnCode
 from pipelines.restoring.devices import gpu_allowed
@@ -108,7 +108,7 @@ def _settings_around(entry: OwnCode, owner: Profile | Start) -> tuple[Learning, 
     `entry` is an optimiser or a schedule. The settings are those of the recipe's network or of its
     discriminator, whichever uses it. The parameters are on the device that the training will have.
     """
-    recipe: Schedule | None = owner.training
+    recipe: BaseTraining | None = owner.training
     assert recipe is not None
     learning: Learning = recipe
     factors = recipe.group_factors if isinstance(recipe, Training) else [1.0]

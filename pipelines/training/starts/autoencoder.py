@@ -21,7 +21,7 @@ from models.autoencoder import Autoencoder
 from pipelines import networks
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import Clip, Store
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.support.errors import VSRError
 from pipelines.training import validation
 from pipelines.training.batches.batch import CPU, Batch
@@ -65,7 +65,7 @@ class AutoencodingTask:
             pixel size.
     """
 
-    def __init__(self, network: Autoencoder, schedule: Schedule, hr: Store) -> None:
+    def __init__(self, network: Autoencoder, schedule: BaseTraining, hr: Store) -> None:
         if schedule.crop % network.reduction:
             raise VSRError(
                 f"`crop` is {schedule.crop} and a latent covers {network.reduction} pixels: set "
@@ -117,7 +117,7 @@ class AutoencodingTask:
 
 
 def autoencoding_task(
-    options: Mapping[str, object], schedule: Schedule, hr: Path, left_out: Collection[str] = ()
+    options: Mapping[str, object], schedule: BaseTraining, hr: Path, left_out: Collection[str] = ()
 ) -> AutoencodingTask:
     """Build the autoencoder's training task; the schedule's seed sets the initial weights.
 

@@ -19,7 +19,7 @@ from models.spynet import SPyNet
 from pipelines import networks
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.store import Clip, Store
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.support.errors import VSRError
 from pipelines.support.machine.uploads import to_device
 from pipelines.training.batches.batch import CPU, Batch
@@ -58,7 +58,7 @@ class FlowTask:
         VSRError: the corpus has no exact flow, or its clips do not fit the schedule.
     """
 
-    def __init__(self, network: nn.Module, schedule: Schedule, hr: Store, truth: Store) -> None:
+    def __init__(self, network: nn.Module, schedule: BaseTraining, hr: Store, truth: Store) -> None:
         if schedule.clip_length != 2:
             raise VSRError(
                 "flow is between 2 frames: set `clip_length` to 2 instead of "
@@ -142,7 +142,7 @@ def _weights(visible: Tensor) -> Tensor:
 def flow_task(
     network: str,
     options: Mapping[str, object],
-    schedule: Schedule,
+    schedule: BaseTraining,
     hr: Path,
     truth: Path,
     left_out: Collection[str] = (),

@@ -8,7 +8,7 @@ from contextlib import suppress
 import torch
 from torch import Tensor
 
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.batch import Batch
 from pipelines.training.optimisation.readings import NotFinite
@@ -29,7 +29,7 @@ class Search:
             the step.
     """
 
-    def __init__(self, task: Task, passes: Passes, schedule: Schedule) -> None:
+    def __init__(self, task: Task, passes: Passes, schedule: BaseTraining) -> None:
         self._task, self._learner, self._schedule = task, passes.learner, schedule
         self._device, self._autocast = passes.device, passes.autocast
         passes.select_gradients()

@@ -13,7 +13,7 @@ from functools import partial
 import torch
 from torch import Tensor
 
-from pipelines.params import Precision
+from pipelines.params import TrainingPrecision
 from pipelines.restoring.speed import AUTOCAST
 from pipelines.support.machine import graphs
 from pipelines.training.batches.batch import Batch
@@ -33,7 +33,7 @@ class Passes:
         self,
         task: Task,
         learner: Learner,
-        precision: Precision,
+        precision: TrainingPrecision,
         device: torch.device,
         variables: OwnVariables,
     ) -> None:

@@ -10,14 +10,14 @@ import torch
 from torch import distributed
 
 from pipelines.own_code import OwnCodeError
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.support.errors import Diverged
 from pipelines.support.machine import graphs
 from pipelines.support.machine.memory import is_out_of_gpu_memory
 from pipelines.training import ranks
 from pipelines.training.batch_statistics import check_divisible
 from pipelines.training.batches.batch import Batch
-from pipelines.training.batches.microbatches import TooLarge
+from pipelines.training.batches.microbatches import BatchTooLarge
 from pipelines.training.monitoring import Metrics
 from pipelines.training.optimisation import readings
 from pipelines.training.steps import not_finite, tuning
@@ -41,7 +41,7 @@ class Updates(ExitStack):
     def __init__(
         self,
         task: Task,
-        schedule: Schedule,
+        schedule: BaseTraining,
         device: torch.device,
         sizes: Sequence[int],
         variables: OwnVariables,
@@ -80,7 +80,7 @@ class Updates(ExitStack):
         """Update every learner once on a step's micro-batches. `read` returns the metrics.
 
         Raises:
-            TooLarge: the GPU ran out of memory.
+            BatchTooLarge: the GPU ran out of memory.
             VSRError: a loss or its gradient is not finite, if a learner has waited for that.
         """
         if begin_step := getattr(self._task, "begin_step", None):
@@ -140,7 +140,7 @@ class Updates(ExitStack):
             if is_out_of_gpu_memory(error):
                 if self._largest > 1:
                     check_divisible(learner.network for learner in self._task.learners)
-                raise TooLarge(self._largest) from error
+                raise BatchTooLarge(self._largest) from error
             raise
 
     def _update(self, passes: Passes, step: int, batches: Iterable[Batch]) -> readings.Reading:

@@ -23,7 +23,7 @@ from torch import Tensor
 from pipelines import networks
 from pipelines.clips.levels import to_frame
 from pipelines.clips.store import Clip, Store
-from pipelines.params import Schedule, Training
+from pipelines.params import BaseTraining, Training
 from pipelines.support.detail import is_flat
 from pipelines.support.psnr import luma, psnr
 from pipelines.training.monitoring import Images, Metrics
@@ -66,7 +66,7 @@ def clips(store: Store) -> list[Clip]:
     return store.split("train")[:TRAINING_CLIPS]
 
 
-def split_of(views: Sequence[object], schedule: Schedule) -> str:
+def split_of(views: Sequence[object], schedule: BaseTraining) -> str:
     """Say which clips a task's scores are measured on: `validation`, `test` or `train`.
 
     Curves and messages carry this word, so that no other score passes for a validation score.

@@ -9,7 +9,7 @@ import pandas as pd
 import pytest
 from rich.console import Console
 
-from pipelines.evaluation import results
+from pipelines.evaluation import results, same_frames
 from pipelines.evaluation.pair_scores import ClipResult, combine
 from pipelines.evaluation.score import ClipScore, LeftOut
 from pipelines.report.analysis import answer, claims, compare, statistics, tables
@@ -48,7 +48,7 @@ def write(root, method, psnr_by_clip, **about):
 
 
 def current(root):
-    return results.current(results.load(root / "results"))
+    return same_frames.current(results.load(root / "results"))
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_a_method_that_lacks_frames_wins_nowhere(tmp_path, fails, about):
     stored = {cell.method: cell.lead.metrics["psnr"] for cell in results.load(tmp_path / "results")}
     assert max(stored, key=stored.get) == FAILS
     cells = current(tmp_path)
-    assert results.current(cells) == cells
+    assert same_frames.current(cells) == cells
 
     page, _ = fabricated.page(PARAMS, tmp_path / "results", out := tmp_path / "report")
     rows = page.findall(".//table[@class='answer summary']/tbody/tr[@data-method]")
@@ -110,7 +110,7 @@ def test_an_outdated_result_takes_no_mean_from_a_current_one(tmp_path):
     write(tmp_path, FAILS, RUINED)
     steady, fails = results.load(tmp_path / "results")
     cells = [steady.model_copy(update={"outdated": "an edit"}), fails]
-    assert results.on_same_frames(cells) == cells
+    assert same_frames.on_same_frames(cells) == cells
 
 
 def test_a_seed_that_ruins_a_clip_is_not_averaged_away(tmp_path):

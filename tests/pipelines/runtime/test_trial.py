@@ -60,7 +60,7 @@ def test_only_the_work_on_clips_grows_and_spreads():
 
 
 def test_a_training_grows_with_its_steps_and_validations():
-    schedule = params.Schedule.model_construct(iterations=1000, validate_every=300)
+    schedule = params.BaseTraining.model_construct(iterations=1000, validate_every=300)
     work = Work(seconds=0.5, devices=8, gpu=True, validation=2)
     busy = 1000 * 0.5 + 5 * 3 * 2  # validated at 0, 300, 600, 900 and 1000
     assert forecast.of_training(30, work, 12, schedule, 3) == forecast.Estimate(

@@ -18,7 +18,7 @@ from torch import Tensor, nn
 import models
 from models.common.threads import limit_threads
 from pipelines.clips.store import Store
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.runtime.ray import trainer
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
@@ -62,7 +62,7 @@ class Flow(nn.Conv2d):
         return super().forward(ref - supp)
 
 
-def build(kind: str, folder: Path) -> tuple[Task, Schedule]:
+def build(kind: str, folder: Path) -> tuple[Task, BaseTraining]:
     torch.manual_seed(0)
     hr, common = Store(folder / "hr"), {"iterations": 3, "batch": 8}
     if kind == "meta":

@@ -122,7 +122,7 @@ def _difference(one: State, other: State) -> float:
 
 
 def _train_and_resume(
-    build: Callable[[], loop.Task], chosen: params.Schedule, **options: Any
+    build: Callable[[], loop.Task], chosen: params.BaseTraining, **options: Any
 ) -> tuple[int, float]:
     """Train two steps, and the second again from a checkpoint. Returns the syncs of that step, and
     by how much the weights differ.

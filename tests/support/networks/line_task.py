@@ -14,7 +14,7 @@ import psutil
 import torch
 from torch import Tensor, nn
 
-from pipelines.params import Optimiser, Schedule
+from pipelines.params import BaseTraining, Optimiser
 from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.batch import Batch
@@ -70,7 +70,7 @@ class Line:
         return {"slope": found[0]}, {"dot": np.zeros((1, 1, 3), np.uint8)}
 
 
-SCHEDULE = Schedule(
+SCHEDULE = BaseTraining(
     iterations=12,
     batch=4,
     crop=8,

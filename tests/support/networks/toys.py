@@ -15,7 +15,7 @@ import torch
 from torch import Tensor, nn
 from torch.func import functional_call
 
-from pipelines.params import Schedule
+from pipelines.params import BaseTraining
 from pipelines.training import loop
 from pipelines.training.batches.batch import Batch
 from pipelines.training.learners import Learner
@@ -25,7 +25,7 @@ from pipelines.training.state import State, save
 from tests.support.moving import schedule
 
 
-def recipe(**changes: object) -> Schedule:
+def recipe(**changes: object) -> BaseTraining:
     return schedule(
         **{"iterations": 8, "batch": 4, "rate": 0.02, "final_rate": 0.01, "ema": 0.7, **changes}
     )

@@ -55,7 +55,7 @@ FILES = (PARAMS, *params.FILES.values())
 @pytest.fixture(autouse=True)
 def _averages_count_as_right(monkeypatch):
     """The stored trainings have a few steps, so those with a moving average would all be outdated."""
-    monkeypatch.setattr(params.Schedule, "warms_up_average", False)
+    monkeypatch.setattr(params.BaseTraining, "warms_up_average", False)
 
 
 def pull(root: Path) -> None:

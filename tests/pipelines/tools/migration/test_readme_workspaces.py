@@ -67,7 +67,7 @@ def test_a_study_with_presets_retrains_nothing_even_after_the_crash_of_0_11(
     name, tmp_path, monkeypatch
 ):
     # Cut to two steps, the moving average of BasicVSR's training would count as wrong.
-    monkeypatch.setattr(params.Schedule, "warms_up_average", False)
+    monkeypatch.setattr(params.BaseTraining, "warms_up_average", False)
     root = unpack("948ef3a-readme", tmp_path) / name
     shutil.move(root / "mlflow.db", tmp_path)
     assert (root / ".vsr/before-migration/1/plan.json").exists() == (name == "crashed")

@@ -15,6 +15,8 @@ from pathlib import Path
 
 import psutil
 
+from tests.support.project import lend_analyses
+
 NAMES = ("head", "worker1", "worker2", "laptop", "services")
 ADDRESSES = {name: f"10.77.0.{number}" for number, name in enumerate(NAMES, 1)}
 
@@ -87,6 +89,7 @@ class Hosts:
         shutil.rmtree(self.folder / name, ignore_errors=True)
         for part in "home", "tmp":
             (self.folder / name / part).mkdir(parents=True)
+        lend_analyses(self.folder / name / "home/.cache")
         # As Debian and Ubuntu install it.
         (self.folder / name / "hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {name}\n")
 

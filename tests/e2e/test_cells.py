@@ -20,7 +20,7 @@ from pipelines.runtime.dvc import lineage
 from pipelines.runtime.reuse import freshness
 from pipelines.runtime.storage import integrity
 from pipelines.runtime.tracking import mirror, stage_runs
-from tests.support.project import IDENTITY, ROOT, Project
+from tests.support.project import IDENTITY, existing, workspace
 
 pytestmark = pytest.mark.timeout(1200)  # not `slow`: this is the one pipeline that `make test` runs
 
@@ -41,12 +41,6 @@ suites:
 """
 
 
-def at(root):
-    project = Project(root).share_forks()
-    project.environment["PYTHONPATH"] = str(ROOT)
-    return project
-
-
 def ran(output):
     return set(re.findall(r"Running stage '([^']+)'", output)) - {"code", "source@mine"}
 
@@ -56,7 +50,7 @@ def edit(project, old="", new=""):
 
 
 @pytest.fixture(scope="module")
-def project(tmp_path_factory, empty):
+def project(tmp_path_factory):
     folder = tmp_path_factory.mktemp("cells")
     for row, clip in enumerate("ab"):
         (folder / "clips" / clip).mkdir(parents=True)
@@ -64,11 +58,8 @@ def project(tmp_path_factory, empty):
             cv2.imwrite(
                 str(folder / f"clips/{clip}/{t}.png"), data.coffee()[99 * row :][:32, t : t + 64]
             )
-    at(folder).run("vsr", "init", "mine")
-    project = at(folder / "mine")
-    shutil.copy(empty, project.root)
-    (project.root / "recipes/methods.yaml").write_text("bicubic: {published: {}}")
-    edit(project)  # replaces all of params.yaml
+    files = {"params.yaml": PARAMS, "recipes/methods.yaml": "bicubic: {published: {}}"}
+    project = workspace(folder / "mine", files)
     project.said = project.run("dvc", "repro")
     return project
 
@@ -150,7 +141,7 @@ def test_a_clone_without_the_footage_pulls_and_runs_nothing(project, tmp_path):
     project.run("git", "add", "--all")
     project.run("git", *IDENTITY, "commit", "--message", "results")
     project.run("git", "clone", ".", str(tmp_path / "clone"))
-    clone = at(tmp_path / "clone")
+    clone = existing(tmp_path / "clone")
     said = clone.run("vsr", "repro", "--pull")
     assert "../clips is not on this machine" in said
     assert set(re.findall(r"\[(\S+)\] done", said)) <= {"code", "source@mine"}

@@ -74,7 +74,7 @@ def samples_of(setup):
 
 def test_all_methods_get_the_same_samples_in_the_same_order(project, monkeypatch):
     loaded = write(project, start="scratch")
-    project.run("vsr", "repro", "-j", "2", "masks", "flows")
+    project.run("vsr", "repro", "masks", "flows", VSR_IN_PROCESS="1")
     # The samples do not depend on the initial weights, so the autoencoder need not be trained.
     monkeypatch.setattr(Setup, "start", None)
     seen = {}

@@ -1,6 +1,6 @@
 """A finished workspace is edited, damaged, debugged and merged.
 
-Each test leaves the workspace as it found it, except for the last. Which edits change a key is tested
+Each test leaves the workspace as it found it, except for the last two. Which edits change a key is tested
 in tests/pipelines/runtime/reuse.
 """
 
@@ -13,6 +13,7 @@ from contextlib import closing, contextmanager
 
 import cv2
 import numpy as np
+import pandas as pd
 import pytest
 from skimage import data
 
@@ -43,6 +44,7 @@ suites:
   main: {title: Main, methods: [bicubic, net], corpora: [own], degradations: [bi_x4], metrics: [psnr]}
 """
 RECIPES = """bicubic: {published: {}}
+safmn: {published: {}}
 tiny:
   base:
     training: {iterations: 2, batch: 2, crop: 8, clip_length: 1, rate: 1.0e-3, final_rate: 1.0e-6,
@@ -77,6 +79,8 @@ class Tiny(Network):
 """
 BI_X4 = {"recipes/degradations.yaml": "bi_x4: [{op: bicubic, scale: 4}]"}
 """In place of the shipped recipes, which DVC would parse for every stage."""
+HERE = {"VSR_IN_PROCESS": "1"}
+"""Without Ray, on which `test_repro.py` trains."""
 SHARD = "data/hr/own/clips-00000.arrow"
 
 
@@ -120,15 +124,14 @@ def in_suite(store):
 
 
 @pytest.fixture(scope="module")
-def project(tmp_path_factory, empty):
+def project(tmp_path_factory):
     files = {"params.yaml": PARAMS, "recipes/methods.yaml": RECIPES, "networks/tiny.py": NETWORK}
     project = workspace(
         tmp_path_factory.mktemp("edits") / "ws", files | BI_X4 | {"kernel.txt": "1"}
     )
-    shutil.copy(empty, project.root)
     for name in "bcd":
         add_clip(project.root, name)
-    project.said = project.run("vsr", "repro", "bicubic", "score@net-own-bi_x4")
+    project.said = project.run("vsr", "repro", "bicubic", "score@net-own-bi_x4", **HERE)
     return project
 
 
@@ -217,7 +220,7 @@ def test_an_own_metric_is_computed_alone_and_is_a_dependency(project):
     ):
         assert "except consistency, mine" in project.run("dvc", "repro", "-s", "code", stage)
         before = project.locked()
-        project.run("dvc", "repro", "-sf", stage, VSR_IN_PROCESS="1")
+        project.run("dvc", "repro", "-sf", stage, **HERE)
         assert project.locked() == before
         cell = freshness.load_results(root)[0]
         error = (
@@ -311,6 +314,37 @@ def test_an_error_names_the_log_with_its_traceback(project):
     assert "no luck" in said and "Traceback" not in said
     log = (project.root / re.search(r"Log: (\S+)", said)[1]).read_text()
     assert re.search(r'tiny.py", line \d+, in forward', log)
+
+
+def stages_run(output):
+    return set(re.findall(r"Running stage '([^']+)'", output))
+
+
+def test_unavailable_weights_are_named_first(project, tmp_path):
+    lost = "{method: safmn, profile: published, prior: none, weights: ./lost.pth, sha256: abcdef01}"
+    with (
+        edited(project.root / "params.yaml", "[y], metrics: [psnr]", "[y], metrics: [psnr, niqe]"),
+        edited(project.root / "params.yaml", "baselines:", f"baselines:\n  lost: {lost}"),
+    ):
+        said = project.run("dvc", "repro", status=255, XDG_CACHE_HOME=str(tmp_path))
+    assert stages_run(said) - {"source@own"} == {"code", "check"}
+    assert "baselines.lost: weights './lost.pth': the file" in said
+    assert "niqe needs the weights 'niqe': put " in said
+
+
+def test_a_claim_is_checked_and_judged(project):
+    path = project.root / "params.yaml"
+    again = "{method: tiny, profile: quick, corpus: own, degradation: bi_x4, seed: 1}"
+    claim = "{with: again, without: net, degradation: bi_x4, metric: psnr}"
+    with edited(path, "baselines:", f"  again: {again}\nclaims: {{luck: {claim}}}\nbaselines:"):
+        assert "differ in their seeds" in project.run("dvc", "repro", status=255)
+        edit(path, "metric: psnr}", "metric: psnr, subject: seeds}")
+        assert "1 claim: 1 not significant." in project.run("vsr", "repro", **HERE)
+        edit(path, "subject: seeds", "subject: seeds, note: Mine")
+        said = project.run("dvc", "repro")
+    assert stages_run(said) == {"code", "check", "source@own", "report"}
+    assert "claim luck: its sides differ in\n  training.seed: [1], instead of [0]" in said
+    assert pd.read_csv(project.root / "report/claims.csv")["note"].tolist() == ["Mine"]
 
 
 @pytest.mark.long

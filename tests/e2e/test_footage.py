@@ -1,11 +1,7 @@
 """The first job through the front door: `vsr init --footage`, then `dvc repro`."""
 
 import json
-import os
 import re
-import subprocess
-import sys
-from pathlib import Path
 
 import numpy as np
 import pytest
@@ -17,15 +13,12 @@ from pipelines.evaluation import leaks, results
 from pipelines.runtime import tracking
 from pipelines.tools import footage_study
 from tests.support.front_door import error
+from tests.support.project import existing
 from tests.support.shots import film, shot
 
 
 def run(root, *command, **variables):
-    path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
-    environment = os.environ | {"PATH": path} | variables
-    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout + done.stderr
+    return existing(root).run(*command, **variables)
 
 
 def edit(root, pattern, replacement):

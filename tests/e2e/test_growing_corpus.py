@@ -11,6 +11,7 @@ from pipelines.clips.store import Store
 from pipelines.runtime.reuse import held_out
 from tests.e2e.test_footage import run
 from tests.support import films
+from tests.support.project import workspace
 from tests.support.shots import film, shot
 
 pytestmark = pytest.mark.slow
@@ -29,10 +30,8 @@ tests:
 
 
 @pytest.fixture
-def root(tmp_path, vsr):
-    vsr("init", tmp_path / "study")
-    (tmp_path / "study/params.yaml").write_text(PARAMS)
-    return tmp_path / "study"
+def root(tmp_path):
+    return workspace(tmp_path / "study", {"params.yaml": PARAMS}).root
 
 
 def repro(root, *targets):

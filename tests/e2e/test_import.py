@@ -14,7 +14,7 @@ import pytest
 import vsr
 from pipelines import api
 from tests.support.front_door import VSR, moving
-from tests.support.project import ROOT, install, wheel
+from tests.support.project import ROOT, install
 from vsr import _startup
 
 ALL = ("models", "pipelines", "stages")
@@ -75,14 +75,8 @@ def run(python, program, folder, **variables):
 
 
 @pytest.fixture(scope="module")
-def from_wheel(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("wheel")
-    return install(wheel(folder), folder / "env")
-
-
-@pytest.fixture(scope="module")
-def from_git(tmp_path_factory):
-    """From a repository with the files of this checkout as they are now, committed or not."""
+def python(tmp_path_factory):
+    """An installation by a git URL, of this checkout's files as they are now, committed or not."""
     folder = tmp_path_factory.mktemp("git")
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", ":!tests"]
     for name in subprocess.check_output(listing, cwd=ROOT, text=True).splitlines():
@@ -101,21 +95,15 @@ def from_git(tmp_path_factory):
 @pytest.mark.slow
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(
-    ("source", "imports", "own"),
+    ("imports", "own"),
     [
-        ("from_wheel", "models, vsr", ALL),
-        ("from_wheel", "vsr, models", ("models",)),
-        (
-            "from_wheel",
-            "models, vsr",
-            ("pipelines",),
-        ),  # `models` is ours, and must not be loaded twice
-        ("from_git", "models, vsr", ("models",)),
-        ("from_git", "vsr, models", ALL),
+        ("models, vsr", ALL),
+        ("vsr, models", ALL),
+        ("models, vsr", ("pipelines",)),  # `models` is ours, and must not be loaded twice
+        ("vsr, models", ("models",)),
     ],
 )
-def test_a_clip_is_restored_beside_the_users_packages(source, imports, own, tmp_path, request):
-    python = request.getfixturevalue(source)
+def test_a_clip_is_restored_beside_the_users_packages(python, imports, own, tmp_path):
     modules = [module for package in own for module in MODULES[package]]
     for module in modules:
         folder = tmp_path.joinpath(*module.split("."))

@@ -39,6 +39,8 @@ def stages_run(output: str) -> set[str]:
 
 ALONE = {"RAY_ADDRESS": "", "VSR_WORKERS": "1"}
 """A cluster of its own, of one worker."""
+HERE = {"RAY_ADDRESS": "", "VSR_IN_PROCESS": "1"}
+"""Without Ray, so that no worker outlives a killed stage."""
 
 
 @pytest.fixture(scope="module")
@@ -151,15 +153,19 @@ def edit_during(project: Project, stage: str, edits: Callable[[], None], *comman
     return output
 
 
-def rerun(project: Project, stage: str) -> str:
+def rerun(project: Project, stage: str, **variables: str) -> str:
     """Run a stage again without DVC's run cache, check that its outputs have the same bytes, and
     return what it prints.
     """
     before = project.locked()[stage]
-    output = project.run("dvc", "repro", "--force", "--no-run-cache", "--single-item", stage)
+    output = project.run("dvc", "repro", "-sf", "--no-run-cache", stage, **variables)
     assert project.locked()[stage] == before
     assert not list((project.root / ".vsr/work").iterdir())
     return output
+
+
+def test_a_training_without_ray_gives_the_same_bytes(project: Project) -> None:
+    assert "step 6/6" in rerun(project, TRAIN, **HERE)
 
 
 def test_edits_during_a_degradation_are_refused(project: Project) -> None:
@@ -518,11 +524,10 @@ def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> N
     name = "train@longer"
     project.change(longer)
     project.run("dvc", "repro", "code")
-    process = project.start(
-        "dvc", "repro", "--single-item", name, RAY_ADDRESS=""
-    )  # a cluster that ends with it
+    process = project.start("dvc", "repro", "--single-item", name, **HERE)
+    stage = stage_process(process, "stages.train")
     wait_for(lambda: bool(list((project.root / ".vsr/work").glob("*/last.pt"))), process)
-    stage_process(process, "stages.train").send_signal(signal.SIGKILL)
+    stage.send_signal(signal.SIGKILL)
     process.communicate(timeout=120)
     assert process.returncode != 0
     project.change(

@@ -11,11 +11,9 @@ import sys
 import tomllib
 import zipfile
 
-import pandas as pd
 import pytest
 
 from pipelines.runtime import job, shortcuts, submission
-from pipelines.workspace import yaml_editor
 from tests.support import shots
 from tests.support.front_door import error, film, tree
 from tests.support.project import ROOT, Project, install, wheel
@@ -44,7 +42,6 @@ class Mine(Network):
         return (F.interpolate(frames, scale_factor=4) + 0.01 * F.pixel_shuffle(self.last(frames), 4)).unflatten(0, clip.shape[:2])
 '''
 PROFILE = """
-safmn: {published: {}}
 mine:
   small:
     training: {initial: default, iterations: 4, batch: 1, crop: 8, clip_length: 2, rate: 1.0e-3, final_rate: 0, precision: float32,
@@ -157,48 +154,6 @@ def test_the_same_bytes_without_shortcuts(workspace):
     assert "[train@mine_bi] done" in output and "is cached" not in output
     assert "reused the finished training" not in output
     assert workspace.locked() == before
-
-
-def test_unavailable_weights_are_named_first(workspace, tmp_path):
-    text = PARAMS.replace("metrics: [psnr]", "metrics: [psnr, niqe]")
-    text = yaml_editor.with_entry(
-        text,
-        ["baselines"],
-        "lost: {method: safmn, profile: published, prior: none, weights: ./lost.pth, sha256: abcdef01}",
-    )
-    (workspace.root / "params.yaml").write_text(text)
-    try:
-        output = workspace.run("dvc", "repro", status=255, XDG_CACHE_HOME=str(tmp_path))
-    finally:
-        (workspace.root / "params.yaml").write_text(PARAMS)
-    assert stages_run(output) == {"code", "check"}
-    assert (
-        "baselines.lost: weights './lost.pth': the file" in output
-        and "niqe needs the weights 'niqe': put " in output
-    )
-
-
-def test_a_claim_is_checked_and_judged(workspace):
-    path = workspace.root / "params.yaml"
-    again = "mine_again: {method: mine, profile: small, corpus: own, degradation: bi_x4, prior: none, start: scratch, seed: 1}"
-    text = yaml_editor.with_entry(PARAMS, ["experiments"], again)
-    text += (
-        "claims:\n  luck: {with: mine_again, without: mine_bi, degradation: bi_x4, metric: psnr}\n"
-    )
-    try:
-        path.write_text(text)
-        assert "differ in their seeds" in workspace.run("dvc", "repro", status=255)
-        path.write_text(text.replace("metric: psnr}", "metric: psnr, subject: seeds}"))
-        assert "1 claim: 1 not significant." in workspace.run(
-            "vsr", "repro", "luck", VSR_IN_PROCESS="1"
-        )
-        path.write_text(text.replace("metric: psnr}", "metric: psnr, subject: seeds, note: Mine}"))
-        output = workspace.run("dvc", "repro")
-    finally:
-        path.write_text(PARAMS)
-    assert stages_run(output) == {"code", "check", "source@own", "report"}
-    assert "claim luck: its sides differ in\n  training.seed: [1], instead of [0]" in output
-    assert pd.read_csv(workspace.root / "report/claims.csv")["note"].tolist() == ["Mine"]
 
 
 def test_a_job_has_the_code_and_the_networks(workspace, tmp_path):

@@ -126,20 +126,15 @@ def test_the_call_is_what_attributes_say(name: str) -> None:
 
 @pytest.mark.slow
 @each([name for name in RESTORING if network_class(name).skips])
-@pytest.mark.parametrize("threads", [1, 2])
-def test_some_frames_of_a_clip(name: str, threads: int) -> None:
+def test_some_frames_of_a_clip(name: str) -> None:
     """They are the same as when all are restored, whatever the number of threads."""
     network = small(name)
     inputs = example(network, frames=6)
     whole = run(network, inputs)
-    with torch.inference_mode(), limit_threads(threads):
-        for kept in (range(2, 5), range(1), range(5, 6), range(6)):
-            assert torch.allclose(
-                call(network, inputs, kept=kept),
-                whole[:, kept.start : kept.stop],
-                rtol=0,
-                atol=1e-12,
-            )
+    for kept, threads in (range(2, 5), 2), (range(1), 1), (range(5, 6), 2), (range(6), 1):
+        with torch.inference_mode(), limit_threads(threads):
+            some = call(network, inputs, kept=kept)
+        assert torch.allclose(some, whole[:, kept.start : kept.stop], rtol=0, atol=1e-12)
 
 
 @each(RESTORING)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import shutil
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -34,20 +36,30 @@ def shipped(root: Path | None = None, file: Path | str = "params.yaml") -> Tree:
     params.yaml of release d887e7c, which has a small experiment for every kind of method.
     `shipped(ROOT, SYSTEMS)` is that study.
     """
-    tree = load((root / file if root else RELEASED).read_text(), CSafeLoader)
+    tree = _read(root / file if root else RELEASED)
     tree.pop("version", None)
     if not root:
         tree["corpora"]["parallax"]["source"] = "data/code/parallax.json"
-    return tree | {
-        name: load(((root or ROOT) / path).read_text(), CSafeLoader) for name, path in FILES.items()
-    }
+    return tree | {name: _read((root or ROOT) / path) for name, path in FILES.items()}
+
+
+def _read(file: Path) -> Tree:
+    return copy.deepcopy(_parsed(file.read_text()))
+
+
+@lru_cache(maxsize=8)
+def _parsed(text: str) -> Tree:
+    return load(text, CSafeLoader)
 
 
 def put(folder: Path, tree: Tree) -> Path:
     """Write a tree; returns the path of its params.yaml."""
     for name, file in FILES.items():
         (folder / file).parent.mkdir(parents=True, exist_ok=True)
-        (folder / file).write_text(dump(tree[name], Dumper=CSafeDumper, sort_keys=False))
+        text = (ROOT / file).read_text()
+        if name != "methods" or tree[name] != _parsed(text):  # dumping them is slow
+            text = dump(tree[name], Dumper=CSafeDumper, sort_keys=False)
+        (folder / file).write_text(text)
     path = folder / "params.yaml"
     rest = {name: value for name, value in tree.items() if name not in FILES}
     path.write_text(dump(rest, Dumper=CSafeDumper, sort_keys=False))

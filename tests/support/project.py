@@ -26,9 +26,11 @@ import yaml
 from pipelines.runtime.hooks import hook
 from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
+from pipelines.support.disk import downloads
 from tests.support import choices, forking
 
 ROOT = Path(__file__).resolve().parents[2]
+ANALYSES = downloads.cache() / "syntax.json"
 WARM_COMMAND = ROOT / "tests/support/warm_command.py"
 IDENTITY = ("-c", "user.name=test", "-c", "user.email=test@example.org")
 
@@ -104,7 +106,7 @@ class Project:
         self.environment = {
             key: value
             for key, value in os.environ.items()
-            if not key.startswith(("VSR_", "RAY_", "MLFLOW_"))
+            if not key.startswith(("VSR_", "RAY_", "MLFLOW_")) or key == "RAY_worker_niceness"
         }
         self.environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         self.environment |= {"PYTHONPATH": str(root), "VSR_OFFLINE": "1"}
@@ -194,6 +196,13 @@ def workspace(root: Path, files: dict[str, str]) -> Project:
     for name, text in files.items():
         (root / name).write_text(text)
     return existing(root)
+
+
+def lend_analyses(cache: Path) -> None:
+    """Put the analyses of the code into another user's cache, which saves a first command seconds."""
+    (cache / "vsr").mkdir(parents=True, exist_ok=True)
+    with suppress(FileNotFoundError):
+        shutil.copy(ANALYSES, cache / "vsr")
 
 
 def existing(root: Path) -> Project:

@@ -27,7 +27,7 @@ from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
 from tests.support.front_door import error, film, moving, put, resized, stored
-from tests.support.project import Project
+from tests.support.project import existing
 
 LANCZOS = [
     imageio_ffmpeg.get_ffmpeg_exe(),
@@ -188,9 +188,7 @@ def workspace(root, corpora, externals, degradations, protocols=("rgb",), metric
     }
     tree["suites"] = {"all": {"title": "100% of them", **rows}}
     creation.create(root, json.dumps(tree, indent=1))
-    project = Project(root)
-    project.environment["PYTHONPATH"] = os.environ["PYTHONPATH"]
-    return project
+    return existing(root)
 
 
 @pytest.mark.parametrize("argument", ["model", "--weights=model"])

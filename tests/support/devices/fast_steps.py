@@ -15,7 +15,7 @@ from torch.utils import _pytree as trees
 
 import models
 from benchmarks.gpu import tasks
-from models import Network
+from models import Network, spynet
 from pipelines.clips.store import Store
 from pipelines.params.comparisons.table import table
 from pipelines.priors import kinds
@@ -201,7 +201,8 @@ def host_traffic(device, method, size, stage, stores):
     changes["clip_length"] = {"ada_vsr": 5, "edvr": 5 if size == "small" else 3}.get(method, 2)
     if method == "star":
         changes["precision"] = "float32"  # a CPU takes minutes in float16
-    task = tasks.task_of(method, size, stores, stage, **changes)
+    with patch.object(spynet, "WIDTHS", spynet.WIDTHS if size == "small" else (8, 4, 8, 4, 4, 2)):
+        task = tasks.task_of(method, size, stores, stage, **changes)
     begin_step, seen = task.begin_step, []
 
     def watch(step):

@@ -22,6 +22,7 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import creation
 from tests.papers.archives import tarred, zipped
 from tests.support.front_door import tree
+from tests.support.project import lend_analyses
 
 DRIVE = """<!DOCTYPE html><html><head><title>Google Drive - Virus scan warning</title></head><body>
 <form id="download-form" action="{action}" method="get"><input type="submit" value="Download anyway"/>
@@ -300,6 +301,7 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
         vsr("fetch", "vid4", "--to", "mine").code == 0
         and (tmp_path / "mine" / "testset_Vid4.tar.gz").exists()
     )
+    lend_analyses(tmp_path / "cache")
     creation.create(tmp_path / "work", creation.params_of(["benchmark"]).text)
     monkeypatch.chdir(tmp_path / "work")
     assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(

@@ -20,7 +20,7 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import creation, yaml_editor
 from tests.support import shots
 from tests.support.front_door import film
-from tests.support.project import ROOT, Project
+from tests.support.project import ROOT, existing
 
 METHODS = params.FILES["methods"]
 IDENTITY = {
@@ -34,8 +34,8 @@ UNPATCHED = (sys.executable, "-c", "import sys, dvc.cli; sys.exit(dvc.cli.main()
 
 
 def project_at(root):
-    project = Project(root).share_forks()
-    project.environment |= IDENTITY | {"PYTHONPATH": str(ROOT), "VSR_TRAIN_CPUS": "1"}
+    project = existing(root)
+    project.environment |= IDENTITY | {"VSR_TRAIN_CPUS": "1"}
     return project
 
 

@@ -175,7 +175,7 @@ def test_an_outdated_result_is_shown_and_never_ranked(project):
     root = project.root
     with edited(root / "recipes/methods.yaml", "iterations: 2", "iterations: 9"):
         assert re.search(r"retrained: net .*iterations", project.run("vsr", "repro", "--dry"))
-        assert "`vsr repro net`" in project.run("vsr", "repro", "bicubic")
+        assert "`vsr repro net`" in project.run("vsr", "repro", "bicubic", **HERE)
         assert api.results(root).dropna(subset="outdated").method.tolist() == ["net"]
     for file in "index.html", "report.md", "outdated.csv", "latex/main.tex":
         assert "vsr repro net" in (root / "report" / file).read_text()
@@ -285,7 +285,7 @@ def test_a_file_without_a_whole_copy_is_named_and_made_again(project):
     damage.zero(cached)
     said = project.run("vsr", "doctor", "--verify", status=1)
     assert SHARD in said
-    project.run(*re.search(r"`(vsr repro .*)`", said)[1].split())
+    project.run(*re.search(r"`(vsr repro .*)`", said)[1].split(), **HERE)
     assert md5_of(project.root / SHARD) == md5 and cached.samefile(project.root / SHARD)
 
 
@@ -294,7 +294,7 @@ def test_a_damaged_link_stops_its_reader_and_is_made_again(project):
     damage.zero(project.root / SHARD)  # and with it the cache's file
     said = project.run("dvc", "repro", "-sf", "score@net-own-bi_x4", status=255)
     assert SHARD in said and "damaged" in said
-    project.run("vsr", "repro", "score@net-own-bi_x4")
+    project.run("vsr", "repro", "score@net-own-bi_x4", **HERE)
     assert project.locked() == before
 
 

@@ -23,6 +23,7 @@ from PIL import Image
 from rich.console import Console
 
 from pipelines.evaluation import results as reading
+from pipelines.evaluation import same_frames
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
 from pipelines.report.analysis.lineup import Lineup
@@ -607,7 +608,7 @@ def test_scores_of_an_older_version_of_a_package_are_left_out(tmp_path: Path) ->
         for method, version in by_method.items():
             tools = {"ssim": {"package": f"tool {version}"}}
             fabricated.change(tmp_path, method, "bi_x4", measured_with=tools)
-        cells = reading.current(reading.load(tmp_path))
+        cells = same_frames.current(reading.load(tmp_path))
         return tables.suite(fabricated.params(["bi_x4"]), "first_look", cells)
 
     fabricated.results(tmp_path, degradations=["bi_x4"])

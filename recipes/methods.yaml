@@ -1,4 +1,4 @@
-# Methods by name. Each profile has the network's options and its training recipe (pipelines/params/methods.py, docs/methods.md).
+# Methods by name. Each profile has the network's options and its training recipe (pipelines/params/training.py, docs/methods.md).
 # `<<` copies another recipe. Entries under `experiments` and `baselines` in params.yaml choose a profile.
 #
 # The profiles `published` differ from BasicSR's option files (commit 8d56e3a) in these details:

@@ -21,7 +21,7 @@ from ray.train.torch import TorchTrainer
 from benchmarks.support.timing import best
 from pipelines import params
 from pipelines.runtime.ray.cluster import connect
-from pipelines.runtime.scheduler import repro
+from pipelines.runtime.scheduler import running
 from pipelines.runtime.shortcuts import fork_server
 from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.runtime.shortcuts.loopback import on_loopback
@@ -37,7 +37,7 @@ def main() -> None:
     os.environ.update(_OFFLINE)
     python = partial(_run, sys.executable)
     stage = "repro", "--single-item", "--force", "code"
-    _compare("dvc_command", lambda on: python("-m", repro.DVC if on else "dvc", *stage))
+    _compare("dvc_command", lambda on: python("-m", running.DVC if on else "dvc", *stage))
     _compare("local_ray", _cluster)
     with connect():
         pythons = sys.executable, str(fork_server.forked_python())

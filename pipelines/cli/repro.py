@@ -88,8 +88,8 @@ def repro(
     from pipelines.runtime.dvc import releases
     from pipelines.runtime.ray import job_folder
     from pipelines.runtime.reuse import freshness
-    from pipelines.runtime.scheduler.repro import REPORT
     from pipelines.runtime.scheduler.repro import repro as reproduce
+    from pipelines.runtime.scheduler.selection import REPORT
     from pipelines.workspace.creation import ensure_repository
 
     root = params.workspace()

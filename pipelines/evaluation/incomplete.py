@@ -13,7 +13,7 @@ from pipelines.evaluation import protocols as registry
 from pipelines.evaluation.pair_scores import ClipResult
 from pipelines.evaluation.pictures import ClipPictures
 from pipelines.evaluation.score import Scorer, metrics_by_protocol
-from pipelines.params.methods import Sparsity
+from pipelines.params.suites import Sparsity
 
 
 def is_incomplete(restored: Store, hr: Store) -> bool:

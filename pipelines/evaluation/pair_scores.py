@@ -29,7 +29,7 @@ from pipelines.evaluation.score import (
     score_clip,
     summarise,
 )
-from pipelines.params.methods import Sparsity
+from pipelines.params.suites import Sparsity
 from pipelines.support.errors import VSRError, unknown
 
 

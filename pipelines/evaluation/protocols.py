@@ -16,8 +16,8 @@ import numpy as np
 from pipelines.evaluation import metrics
 from pipelines.evaluation.metrics import luma
 from pipelines.params import Params, Unpaired
-from pipelines.params.methods import Sparsity
 from pipelines.params.protocols import OwnProtocol
+from pipelines.params.suites import Sparsity
 from pipelines.support.errors import VSRError, unknown
 
 Motion = Literal["slow", "medium", "fast"]

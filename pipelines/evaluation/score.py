@@ -24,7 +24,7 @@ from pipelines.evaluation.metrics.framewise import Framewise
 from pipelines.evaluation.protocols import Protocol
 from pipelines.evaluation.results import WHOLE_CLIP, ClipScores, FlatFrames, FrameValue, Scores
 from pipelines.own_code import OwnCodeError
-from pipelines.params.methods import Sparsity
+from pipelines.params.suites import Sparsity
 from pipelines.support.detail import is_flat
 from pipelines.support.errors import VSRError
 

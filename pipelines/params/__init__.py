@@ -51,21 +51,13 @@ from pipelines.params.corpora import (
 from pipelines.params.degradations import Choice, Range, Recipe, Step
 from pipelines.params.externals import EXTERNAL, External
 from pipelines.params.methods import (
-    Adaptation,
     Baseline,
-    BaseTraining,
-    Diagnosed,
     Experiment,
     Join,
     Latents,
     MethodProfile,
-    Passes,
     Profile,
     Start,
-    Suite,
-    Test,
-    Tests,
-    Training,
 )
 from pipelines.params.optimisation import (
     L1,
@@ -99,6 +91,8 @@ from pipelines.params.priors import (
 )
 from pipelines.params.side import GivenPrior
 from pipelines.params.splits import splits
+from pipelines.params.suites import Diagnosed, Passes, Suite, Test, Tests
+from pipelines.params.training import Adaptation, BaseTraining, Training
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
 

@@ -12,7 +12,7 @@ from pipelines.params.comparisons.schema import Compared, ComparedMethod, Compar
 from pipelines.params.comparisons.table import table
 from pipelines.params.comparisons.trainings import Trainings
 from pipelines.params.corpora import GIVEN, RENDERED
-from pipelines.params.methods import LONGEST_PASS
+from pipelines.params.training import LONGEST_PASS
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

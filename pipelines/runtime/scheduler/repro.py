@@ -8,41 +8,33 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import subprocess
-import sys
-import threading
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
-from graphlib import TopologicalSorter
+from collections.abc import Collection, Iterable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
-from queue import Empty, SimpleQueue
-from typing import NamedTuple
 
 from pipelines import params
 from pipelines.clips.datasets import locations
 from pipelines.graph import registry
 from pipelines.graph.kind import Role, Unit
 from pipelines.graph.registry import (
-    all_kinds,
     creates_by_training,
     kind_of,
     kind_writing,
 )
 from pipelines.params import Suite
 from pipelines.restoring.external import checksums
-from pipelines.runtime import shortcuts
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.dvc import cells_file, dvc_lock, lockfile, sources, workspace_lock
-from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
+from pipelines.runtime.dvc import cells_file, dvc_lock, lockfile, workspace_lock
 from pipelines.runtime.hooks import report_state
 from pipelines.runtime.ray import job_folder
-from pipelines.runtime.resources import OWN_CLUSTER
 from pipelines.runtime.scheduler import data_checks, readiness, traits, unscored
-from pipelines.runtime.scheduler.display import CACHED, LineDisplay, display
+from pipelines.runtime.scheduler.display import CACHED, display
 from pipelines.runtime.scheduler.plan import Times, keys, summary
-from pipelines.runtime.scheduler.targets import downstream, stages_by_method, upstream
+from pipelines.runtime.scheduler.running import run_stage, run_stages, stage_environment
+from pipelines.runtime.scheduler.selection import CHECK, REPORT, select_stages
+from pipelines.runtime.scheduler.targets import downstream
 from pipelines.runtime.shortcuts.fork_server import (
     STAGE_MODULES,
     TRAINING_MODULES,
@@ -63,35 +55,8 @@ from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.workspace import costs
 
-DVC = "pipelines.runtime.shortcuts.dvc_command"
-"""The module that is run instead of `dvc` when shortcuts are enabled."""
-
-CODE = kind_writing(layout.CODE).name
-REPORT = kind_writing(layout.REPORT).name
-(CHECK,) = (name for name, kind in all_kinds().items() if kind.role is Role.CHECKS)
-
 TIMES = Path(".vsr/times.json")
 """File with the duration of each stage's last run."""
-REFRESH_SECONDS = 1.0
-"""Interval at which the display is refreshed."""
-STOP_SECONDS = 60.0
-"""Time that an interrupted stage gets to clean up before it is killed."""
-
-_DVC_CHATTER = (
-    "Running stage",
-    "> python",
-    "Generating lock",
-    "Updating lock",
-    "To track",
-    "\tgit add",
-    "To enable",
-    "\tdvc",
-    "Use `dvc",
-)
-_running: set[subprocess.Popen[str]] = set()
-"""Processes of the running stages."""
-_interrupted = threading.Event()
-"""Set after an interruption, so that stages which are just starting are stopped too."""
 
 
 def repro(
@@ -145,7 +110,7 @@ def repro(
         loaded = _refresh(root, targets)
         if not dry:
             report_state.refresh(root, pulled_too=loaded is not None)
-        graph, todo, finished, reported, has_remote, missing, outputs = _select_stages(
+        graph, todo, finished, reported, has_remote, missing, outputs = select_stages(
             root, loaded, targets, suites, pull, skip_missing, dry
         )
         if not dry and (todo or reported):  # its imports take longer than a run with nothing to do
@@ -212,7 +177,7 @@ def repro(
         elif not os.environ.get("RAY_ADDRESS"):
             stack.enter_context(cluster.connect())  # which all stages share
         jobs = jobs or _room(loaded, todo)
-        environment = _environment(jobs) | {
+        environment = stage_environment(jobs) | {
             settings.REFRESHED.name: str(root),
             settings.STATUS.name: "1",
         }
@@ -229,7 +194,7 @@ def repro(
             except VSRError as error:
                 shown.error(stage, str(error))
                 return 1
-            status = _reproduce(root, environment, not todo_is_final, lock, shown, stage)
+            status = run_stage(root, environment, not todo_is_final, lock, shown, stage)
             unrecorded.settle(root, stage)
             if upload and not status:
                 upload(stage)
@@ -237,10 +202,10 @@ def repro(
 
         began = time.time()
         with dvc_lock.announcing_others(root), display(graph, everything, times, jobs) as shown:
-            failed, skipped = _run(graph, todo, jobs, reproduce, shown)
+            failed, skipped = run_stages(graph, todo, jobs, reproduce, shown)
             if reported:
                 report_state.invalidate(root)  # the other methods' results may be outdated now
-                failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
+                failed |= run_stages(graph, {REPORT}, 1, reproduce, shown)[0]
         for stage in sorted(skipped):
             print(f"skipped, as it depends on a failed stage: {stage}")
         # Last, and with the reason: other stages' lines have scrolled the error away.
@@ -275,15 +240,6 @@ def _refresh(root: Path, targets: Sequence[str]) -> params.Params | None:
     return loaded
 
 
-def _record_sources(root: Path, loaded: params.Params, stages: Iterable[str]) -> None:
-    """Write the outputs of the `source` stages among `stages`, so that DVC sees what has changed."""
-    corpora = sorted(keys(stage)[0] for stage in stages if kind_of(stage).writes(layout.SOURCES))
-    sources.record(root, loaded, corpora)
-    for name in corpora:
-        if not (root / loaded.corpora[name].source).is_dir():
-            remote.recall_source(root, name, loaded.corpora[name].source)
-
-
 def _room(loaded: params.Params | None, todo: Collection[str]) -> int:
     """The number of stages that the cluster has room for at a time."""
     from pipelines.runtime.ray import cluster, sizing
@@ -314,7 +270,7 @@ def _unscored_cells(
         process = subprocess.run(
             [*checkout.python(root).split(), traits.__name__, *sorted(new)],
             cwd=root,
-            env=_environment(1) | {settings.OFFLINE.name: "1"},
+            env=stage_environment(1) | {settings.OFFLINE.name: "1"},
             capture_output=True,
             text=True,
         )
@@ -335,7 +291,7 @@ def _missing_weights(root: Path, stages: Iterable[str]) -> dict[str, str]:
     if not command:
         return {}
     process = subprocess.run(
-        command, cwd=root, env=_environment(1), stdout=subprocess.PIPE, text=True
+        command, cwd=root, env=stage_environment(1), stdout=subprocess.PIPE, text=True
     )
     if process.returncode:
         raise VSRError("nothing was run: correct the errors above.")
@@ -346,7 +302,7 @@ def _are_ready(root: Path, stages: set[str]) -> bool:
     """Return whether the stages have their networks and weights; problems are printed."""
     options = [readiness.QUICK] if CHECK in stages else []  # that stage does the rest
     command = _readiness(root, stages, *options)
-    return not command or not subprocess.run(command, cwd=root, env=_environment(1)).returncode
+    return not command or not subprocess.run(command, cwd=root, env=stage_environment(1)).returncode
 
 
 def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
@@ -355,238 +311,3 @@ def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
     return (
         [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
     )
-
-
-class _Selection(NamedTuple):
-    """The stages that a `vsr repro` call has to run.
-
-    Args:
-        graph: the dependencies of every stage.
-        todo: the stages to run.
-        finished: the other stages that the targets need, which are up to date.
-        reported: whether the report runs after `todo`.
-        has_remote: whether a DVC remote is configured.
-        missing: the reason for each stage whose footage is missing.
-        outputs: the folders that each stage replaces.
-    """
-
-    graph: Graph
-    todo: set[str]
-    finished: set[str]
-    reported: bool
-    has_remote: bool
-    missing: dict[str, str]
-    outputs: dict[str, list[Path]]
-
-
-def _select_stages(
-    root: Path,
-    loaded: params.Params | None,
-    targets: Iterable[str],
-    suites: Sequence[Suite],
-    pull: bool,
-    skip_missing: bool,
-    dry: bool,
-) -> _Selection:
-    """Find the stale stages that the targets need, and with `pull` download those it can.
-
-    DVC's objects, which use a lot of memory, are released before returning.
-    """
-    with closing(StageGraph(root)) as stages:
-        graph = stages.needs
-        outputs = {name: user_files.replaced_outputs(stages.stage(name)) for name in graph}
-        methods = stages_by_method(graph, suites)
-        wanted = upstream(graph, methods, targets) if targets else set(graph)
-        if loaded:
-            _record_sources(root, loaded, wanted)
-        changed = stages.changed(wanted | ({REPORT} & graph.keys()))
-        # The fingerprints are already refreshed, so a stage that a code edit affects shows as
-        # changed itself. The other dependents of the stage `code` need not run.
-        todo = wanted & (changed | downstream(graph, changed - {CODE}))
-        # The report depends on all results, so no method depends on it.
-        has_method = any(target in methods for target in targets)
-        reported = has_method and bool(todo or REPORT in changed) and REPORT not in todo
-        if has_method and not reported:
-            wanted |= {REPORT} & graph.keys()
-        if not pull:
-            missing = _missing_footage(stages, todo, skip_missing)
-            return _Selection(
-                graph, todo, wanted - todo, reported, stages.has_remote, missing, outputs
-            )
-    # Results from the remote need neither footage nor weights. `readiness` checks the others.
-    todo -= {CHECK}
-    missing = {}
-    if not dry and remote.usable():
-        todo -= remote.pull(root, graph, todo, first=True)
-        with closing(StageGraph(root)) as stages:
-            missing = _missing_footage(stages, todo, skip_missing)
-    return _Selection(graph, todo, wanted - todo, reported, True, missing, outputs)
-
-
-def _missing_footage(stages: StageGraph, todo: set[str], skip: bool) -> dict[str, str]:
-    """With `skip`, return the reason for each stage whose footage is missing.
-
-    Without it, missing footage raises `VSRError`.
-    """
-    if not skip:
-        stages.check_inputs(todo)
-    return stages.missing_inputs(todo) if skip else {}
-
-
-def _run(
-    graph: Graph, todo: set[str], jobs: int, reproduce: Callable[[str], int], shown: LineDisplay
-) -> tuple[set[str], set[str]]:
-    """Run the `todo` stages in dependency order, `jobs` at a time; return (failed, skipped).
-
-    `reproduce` runs one stage and returns its exit status. A stage is skipped if one of its
-    dependencies failed.
-    """
-    waiting, unfinished = set(todo), set(todo)
-    running: dict[str, threading.Thread] = {}
-    failed: set[str] = set()
-    order = [stage for stage in _order(graph) if stage in todo]
-    # Unlike a future, this queue has no lock that an interruption could leave held.
-    ended: SimpleQueue[tuple[str, int | Exception]] = SimpleQueue()
-
-    def work(stage: str) -> None:
-        try:
-            ended.put((stage, reproduce(stage)))
-        except Exception as error:
-            ended.put((stage, error))
-
-    with _forwarded_interrupt(running.values()):
-        while True:
-            ready = [stage for stage in order if stage in waiting and not graph[stage] & unfinished]
-            for stage in _startable(ready, list(running), jobs):
-                waiting.discard(stage)
-                shown.start(stage)
-                running[stage] = threading.Thread(target=work, args=(stage,), daemon=True)
-                running[stage].start()
-            if not running:
-                return failed, waiting
-            with suppress(Empty):
-                stage, status = ended.get(timeout=REFRESH_SECONDS)
-                del running[stage]
-                if isinstance(status, Exception):
-                    raise status
-                if status:
-                    failed.add(stage)
-                else:
-                    unfinished.discard(stage)
-                shown.end(stage, succeeded=stage not in failed)
-            shown.tick()
-
-
-def _startable(ready: Sequence[str], running: Sequence[str], jobs: int) -> list[str]:
-    """The ready stages that can start beside the running ones. Measurements run alone."""
-    others = [stage for stage in ready if not kind_of(stage).runs_alone]
-    if running and kind_of(running[0]).runs_alone:
-        return []
-    return others[: jobs - len(running)] if others or running else list(ready[:1])
-
-
-def _order(graph: Graph) -> list[str]:
-    """Sort all stages by priority: `check`, the trainings with all that they read, then the others.
-
-    So no training waits for the LR clips and priors of a test. Within each group, the stage with
-    the longest chain of dependents comes first.
-    """
-    for_training = upstream(graph, {}, filter(creates_by_training, graph))
-    chain = dict.fromkeys(graph, 1)
-    for stage in reversed([*TopologicalSorter(graph).static_order()]):
-        for need in graph[stage]:
-            chain[need] = max(chain[need], 1 + chain[stage])
-
-    def priority(stage: str) -> tuple[bool, bool, int, str]:
-        return stage != CHECK, stage not in for_training, -chain[stage], stage
-
-    return sorted(graph, key=priority)
-
-
-@contextmanager
-def _forwarded_interrupt(threads: Collection[threading.Thread]) -> Iterator[None]:
-    """If the block is interrupted, interrupt the running stages and wait for their `threads`.
-
-    Stages that remain after `STOP_SECONDS`, or after a second interruption, are killed.
-    """
-    _interrupted.clear()
-    try:
-        yield
-    except BaseException:
-        _interrupted.set()
-        try:
-            for process in list(_running):
-                _signal(process, signal.SIGINT)
-            deadline = time.monotonic() + STOP_SECONDS
-            while time.monotonic() < deadline and any(thread.is_alive() for thread in threads):
-                time.sleep(0.02)
-        finally:
-            for process in list(_running):
-                _signal(process, signal.SIGKILL)
-        raise
-
-
-def _signal(process: subprocess.Popen[str], number: int) -> None:
-    with suppress(ProcessLookupError):
-        os.killpg(process.pid, number)
-
-
-def _reproduce(
-    root: Path,
-    environment: Mapping[str, str],
-    pull: bool,
-    lock: int,
-    shown: LineDisplay,
-    stage: str,
-) -> int:
-    """Run one stage and return its exit status."""
-    # By default, DVC gives up if another command holds its lock on the repository.
-    dvc = DVC if shortcuts.enabled("dvc") else "dvc"
-    command = [
-        *checkout.python(root).split(),
-        dvc,
-        "--wait-for-lock",
-        "repro",
-        "--single-item",
-        *(["--pull"] if pull else []),
-        stage,
-    ]
-    process = subprocess.Popen(
-        command,
-        cwd=root,
-        env=dict(environment),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        errors="replace",
-        start_new_session=True,  # so that only this process interrupts it, with all of its children
-        pass_fds=[lock],  # if this process is killed, the next command waits for its stages
-    )
-    _running.add(process)
-    if _interrupted.is_set():  # while the process started
-        _signal(process, signal.SIGINT)
-    assert process.stdout
-    for line in process.stdout:
-        if line.strip() and not line.startswith(_DVC_CHATTER):
-            shown.line(stage, line.rstrip())
-    status = process.wait()
-    _running.discard(process)
-    return status
-
-
-def _environment(jobs: int) -> dict[str, str]:
-    """Build the environment variables for the stages' processes.
-
-    They put this interpreter first on PATH (through the fork server if there is one), and pass the
-    address of the running Ray cluster and the number of parallel stages that share the cores.
-    """
-    import ray
-
-    environment = {**os.environ, "VSR_PARALLEL_STAGES": str(jobs)}
-    pythons = [python.parent for python in (forked_python(), Path(sys.executable)) if python]
-    environment["PATH"] = os.pathsep.join([*map(str, pythons), environment.get("PATH", "")])
-    if ray.is_initialized():
-        environment["RAY_ADDRESS"] = environment[OWN_CLUSTER] = (
-            ray.get_runtime_context().gcs_address
-        )
-    return environment

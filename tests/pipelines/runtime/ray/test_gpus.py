@@ -28,7 +28,7 @@ from pipelines.runtime import doctor, placement
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, priority, sizing, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.runtime.resources import device_here
-from pipelines.runtime.scheduler import repro
+from pipelines.runtime.scheduler import repro, running
 from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.support.console.progress import Progress
 from pipelines.support.errors import VSRError
@@ -394,7 +394,7 @@ def test_four_trainings_of_eight_workers_fill_32_gpus_without_a_flag(head, monke
     trainings = schedules(loaded)
     jobs = repro._room(loaded, trainings)
     monkeypatch.setenv("VSR_PARALLEL_STAGES", str(jobs))
-    started = repro._startable(list(trainings), [], jobs)
+    started = running._startable(list(trainings), [], jobs)
     workers = [trainer.workers_for(trainings[stage]) for stage in started]
     assert workers == [trainer.Workers(8, 8, True)] * 4
     groups = [

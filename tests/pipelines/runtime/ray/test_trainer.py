@@ -18,7 +18,7 @@ import torch
 from torch import Tensor
 
 from pipelines.runtime.ray import checkpoint_copies, trainer
-from pipelines.runtime.scheduler.repro import _environment
+from pipelines.runtime.scheduler.running import stage_environment
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.batch import Batch
@@ -364,7 +364,7 @@ def test_parallel_stages_leave_room_for_a_training(
         for cpus, gpus in nodes
     ]
     monkeypatch.setattr(ray, "nodes", lambda: found)
-    monkeypatch.setattr(os, "environ", _environment(jobs))
+    monkeypatch.setattr(os, "environ", stage_environment(jobs))
     assert trainer.Workers.from_environment(8) == expected
 
 

@@ -24,11 +24,12 @@ from pipelines.params import Suite
 from pipelines.runtime.cleanup import clean
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage, workspace_lock
-from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
 from pipelines.runtime.scheduler import repro as module
 from pipelines.runtime.scheduler.display import display
 from pipelines.runtime.scheduler.plan import Times
-from pipelines.runtime.scheduler.repro import Graph, _reproduce, _run, _startable, repro
+from pipelines.runtime.scheduler.repro import repro
+from pipelines.runtime.scheduler.running import _order, _startable, run_stage, run_stages
 from pipelines.runtime.scheduler.targets import stages_by_method
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.errors import VSRError
@@ -485,11 +486,11 @@ def test_an_interruption_ends_a_stage_that_is_starting(
     monkeypatch.setattr(subprocess, "Popen", start)
     shown = display({"make": set()}, {"make"}, Times(root / "times.json"), 1)
     with pytest.raises(KeyboardInterrupt), shown as lines, open(os.devnull) as lock:
-        _run(
+        run_stages(
             {"make": set()},
             {"make"},
             1,
-            partial(_reproduce, root, os.environ, False, lock.fileno(), lines),
+            partial(run_stage, root, os.environ, False, lock.fileno(), lines),
             lines,
         )
     assert not (root / "finished").exists()
@@ -508,11 +509,11 @@ def test_a_stage_that_does_not_stop_is_killed(root: Path, monkeypatch: pytest.Mo
 
     popen = subprocess.Popen
     monkeypatch.setattr(subprocess, "Popen", start)
-    monkeypatch.setattr("pipelines.runtime.scheduler.repro.STOP_SECONDS", 0.2)
+    monkeypatch.setattr("pipelines.runtime.scheduler.running.STOP_SECONDS", 0.2)
     shown = display({"make": set()}, {"make"}, Times(root / "times.json"), 1)
     with pytest.raises(KeyboardInterrupt), shown as lines, open(os.devnull) as lock:
-        reproduce = partial(_reproduce, root, os.environ, False, lock.fileno(), lines)
-        _run({"make": set()}, {"make"}, 1, reproduce, lines)
+        reproduce = partial(run_stage, root, os.environ, False, lock.fileno(), lines)
+        run_stages({"make": set()}, {"make"}, 1, reproduce, lines)
     assert started[0].wait() == -signal.SIGKILL
 
 
@@ -646,4 +647,4 @@ def test_a_training_does_not_wait_for_the_priors_of_tests() -> None:
         "train@sdatc": {"flows@raft-own-bi_x4"},
         "restore@sdatc-own-bd_x4": {"flows@raft-own-bd_x4", "train@sdatc"},
     }
-    assert module._order(graph)[:3] == ["degrade@own-bi_x4", "flows@raft-own-bi_x4", "train@sdatc"]
+    assert _order(graph)[:3] == ["degrade@own-bi_x4", "flows@raft-own-bi_x4", "train@sdatc"]

@@ -21,7 +21,7 @@ from pipelines.graph.registry import all_kinds
 from pipelines.params.base import Strict
 from pipelines.params.degradations import step_classes
 from pipelines.runtime.dependencies import code_deps, fingerprints, syntax
-from pipelines.runtime.dependencies.imports import follow
+from pipelines.runtime.dependencies.imports import follow, snapshot
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from tests.support.project import ROOT
@@ -163,8 +163,10 @@ def test_all_modules_that_python_imports_are_found() -> None:
         step.__module__ for step in step_classes().values()
     ]  # in the fingerprints of recipes
     loaded = {name for name in loaded if not name.startswith("pipelines.graph.kinds.")}  # by name
-    found = {name for module in (*modules, *packages) for name in follow(module, ROOT)}
-    of_networks = {name for network in NAMES for name in follow(f"models.{network}", ROOT)}
+    fingerprints.recall(ROOT)
+    with snapshot():
+        found = {name for module in (*modules, *packages) for name in follow(module, ROOT)}
+        of_networks = {name for network in NAMES for name in follow(f"models.{network}", ROOT)}
     assert loaded >= {"stages.train", "pipelines.training.loop", "models.common.registry"}
     assert loaded <= found | of_networks
 

@@ -197,7 +197,7 @@ def host_traffic(device, method, size, stage, stores):
 
     network = getattr(table().methods[method], size).stages[stage].method
     options = {} if size == "small" else tiny_star.OPTIONS if method == "star" else TINY[network]
-    changes = {"iterations": 5, "batch": 1, "crop": 16, "options": options}
+    changes = {"iterations": 6, "batch": 1, "crop": 16, "options": options}
     changes["clip_length"] = {"ada_vsr": 5, "edvr": 5 if size == "small" else 3}.get(method, 2)
     if method == "star":
         changes["precision"] = "float32"  # a CPU takes minutes in float16
@@ -206,10 +206,10 @@ def host_traffic(device, method, size, stage, stores):
     begin_step, seen = task.begin_step, []
 
     def watch(step):
-        if step == 3:  # the first steps capture the graphs
+        if step == 4:  # the first steps capture the graphs
             syncs.clear()
             uploads.clear()
-        if step == 4:
+        if step == 5:
             seen.extend([*syncs, *(upload for upload in uploads if not upload.hidden)])
         begin_step(step)
 

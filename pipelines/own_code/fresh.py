@@ -23,7 +23,7 @@ from typing import Any
 
 from pipelines.support.disk import files
 from pipelines.support.disk.relay import Relay
-from pipelines.support.machine.cpu import collect_rarely
+from pipelines.support.machine.cpu import importing_torch
 
 _is_wanted = ContextVar("compares_with_a_fresh_process", default=False)
 _is_postponed = ContextVar("leaves_the_comparison_to_a_later_check", default=False)
@@ -107,8 +107,8 @@ def _interpreter() -> _Interpreter:
 
 
 def _serve(descriptor: int, relay_descriptor: int | None = None) -> None:
-    collect_rarely()
-    from pipelines.own_code import forked, loading
+    with importing_torch():
+        from pipelines.own_code import forked, loading
 
     if relay_descriptor is not None:
         files.use_remote(Relay.from_descriptor(relay_descriptor))

@@ -41,7 +41,7 @@ os.environ["DVC_NO_ANALYTICS"] = (
 os.environ |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
 os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"  # it would ask huggingface.co even for a local hub
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
-os.environ |= {"RAY_worker_niceness": "0"}  # or the other tests would starve them
+os.environ |= {"RAY_worker_niceness": "0"}  # or other tests would starve Ray's workers
 # Ray saves a token when it first starts. No test may depend on whether that has happened yet.
 _TOKEN = Path.home() / ".ray" / "auth_token"
 if not _TOKEN.exists():

@@ -20,7 +20,7 @@ from pipelines.runtime.dvc import lineage
 from pipelines.runtime.reuse import freshness
 from pipelines.runtime.storage import integrity
 from pipelines.runtime.tracking import mirror, stage_runs
-from tests.support.project import IDENTITY, existing, workspace
+from tests.support.project import IDENTITY, existing, stages_run, workspace
 
 pytestmark = pytest.mark.timeout(1200)  # not `slow`: this is the one pipeline that `make test` runs
 
@@ -42,7 +42,7 @@ suites:
 
 
 def ran(output):
-    return set(re.findall(r"Running stage '([^']+)'", output)) - {"code", "source@mine"}
+    return stages_run(output) - {"code", "source@mine"}
 
 
 def edit(project, old="", new=""):

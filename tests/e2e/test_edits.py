@@ -24,7 +24,7 @@ from pipelines.runtime.reuse import freshness
 from pipelines.runtime.storage.cache import md5_of
 from pipelines.training import saved_network
 from tests.support import damage
-from tests.support.project import IDENTITY, workspace
+from tests.support.project import IDENTITY, stages_run, workspace
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
@@ -316,10 +316,6 @@ def test_an_error_names_the_log_with_its_traceback(project):
     assert re.search(r'tiny.py", line \d+, in forward', log)
 
 
-def stages_run(output):
-    return set(re.findall(r"Running stage '([^']+)'", output))
-
-
 def test_unavailable_weights_are_named_first(project, tmp_path):
     lost = "{method: safmn, profile: published, prior: none, weights: ./lost.pth, sha256: abcdef01}"
     with (
@@ -327,7 +323,7 @@ def test_unavailable_weights_are_named_first(project, tmp_path):
         edited(project.root / "params.yaml", "baselines:", f"baselines:\n  lost: {lost}"),
     ):
         said = project.run("dvc", "repro", status=255, XDG_CACHE_HOME=str(tmp_path))
-    assert stages_run(said) - {"source@own"} == {"code", "check"}
+    assert stages_run(said) == {"code", "check"}
     assert "baselines.lost: weights './lost.pth': the file" in said
     assert "niqe needs the weights 'niqe': put " in said
 
@@ -339,7 +335,7 @@ def test_a_claim_is_checked_and_judged(project):
     with edited(path, "baselines:", f"  again: {again}\nclaims: {{luck: {claim}}}\nbaselines:"):
         assert "differ in their seeds" in project.run("dvc", "repro", status=255)
         edit(path, "metric: psnr}", "metric: psnr, subject: seeds}")
-        assert "1 claim: 1 not significant." in project.run("vsr", "repro", **HERE)
+        assert "1 claim: 1 not significant." in project.run("vsr", "repro", "luck", **HERE)
         edit(path, "subject: seeds", "subject: seeds, note: Mine")
         said = project.run("dvc", "repro")
     assert stages_run(said) == {"code", "check", "source@own", "report"}

@@ -19,7 +19,15 @@ from pipelines.clips.store import Store
 from pipelines.evaluation import results
 from pipelines.params import FILES
 from tests.support import choices
-from tests.support.project import IDENTITY, Project, clone, one_cluster, stage_process, wait_for
+from tests.support.project import (
+    IDENTITY,
+    Project,
+    clone,
+    one_cluster,
+    stage_process,
+    stages_run,
+    wait_for,
+)
 from tests.support.tiny_workspace import tiny
 
 # The first test waits for the whole graph.
@@ -31,10 +39,6 @@ DEGRADE, TRAIN, SCORE = (
     "score@bicubic-parallax-bi_x4",
 )
 DEGRADATIONS, PROFILES = (str(FILES[name]) for name in ("recipes", "methods"))
-
-
-def stages_run(output: str) -> set[str]:
-    return set(re.findall(r"Running stage '([^']+)'", output))
 
 
 ALONE = {"RAY_ADDRESS": "", "VSR_WORKERS": "1"}

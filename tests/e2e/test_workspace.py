@@ -4,7 +4,6 @@ own, the report.
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -16,7 +15,7 @@ import pytest
 from pipelines.runtime import job, shortcuts, submission
 from tests.support import shots
 from tests.support.front_door import error, film, tree
-from tests.support.project import ROOT, Project, install, wheel
+from tests.support.project import ROOT, Project, install, stages_run, wheel
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
@@ -111,10 +110,6 @@ def workspace(installed, empty, tmp_path_factory):
     project = at(root, installed)
     project.run("vsr", "repro", "--jobs", "2")
     return project
-
-
-def stages_run(output):
-    return set(re.findall(r"Running stage '([^']+)'", output))
 
 
 def test_own_network_on_own_clips_is_reported(workspace):

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import atexit
 import os
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -282,6 +283,11 @@ def one_cluster(project: Project) -> Iterator[subprocess.Popen[str]]:
     yield process
     project.environment = before
     process.communicate(timeout=120)
+
+
+def stages_run(output: str) -> set[str]:
+    """The stages that a `dvc repro` with this output has run."""
+    return set(re.findall(r"Running stage '([^']+)'", output))
 
 
 def stage_process(process: subprocess.Popen[str], module: str) -> psutil.Process:

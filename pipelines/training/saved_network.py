@@ -58,6 +58,29 @@ class Repeat(TypedDict):
     of: str
 
 
+class SearchPoint(TypedDict):
+    """A short training of a search: the keys of its recipe, and its PSNR on the validation clips.
+
+    `psnr` is None if the training diverged.
+    """
+
+    values: dict[str, Any]
+    psnr: float | None
+
+
+class Search(TypedDict):
+    """The search that chose keys of a network's recipe, such as `rate`.
+
+    Each of the `points` was trained for `steps`. `at_edge` names the keys whose `chosen` value is
+    the lowest or the highest that was tried.
+    """
+
+    steps: int
+    points: list[SearchPoint]
+    chosen: dict[str, Any]
+    at_edge: list[str]
+
+
 class Record(TypedDict, total=False):
     """The model card of a network, as stored in `model.json`.
 
@@ -91,6 +114,7 @@ class Record(TypedDict, total=False):
     """The ways in which the training has failed, if any; see `failures.py`. `notes` has them too."""
     validation_psnr: float
     """The PSNR on Y of the saved weights, in dB, if the training had validation clips."""
+    search: Search
     adaptation: dict[str, Any]
     """`params.Adaptation`, if the network adapts to every clip before restoring it."""
     prompt: str

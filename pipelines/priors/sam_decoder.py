@@ -36,7 +36,8 @@ class Decoder:
         self._network = network
         self._layers = network.mask_decoder
         *finer, coarse = embeddings
-        self._embeddings = embeddings if finer else coarse
+        self._embeddings = embeddings
+        self._is_sam2 = bool(finer)
         self._size = height, width = coarse.shape[2:]
         self._image = (
             coarse[0].flatten(1).T.contiguous() + network.prompt_encoder.no_mask_embed.weight
@@ -65,9 +66,11 @@ class Decoder:
     def one_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
         """Predict one mask per point; return the logits and IoU of those above `threshold`.
 
-        This uses the network's own forward pass, because SAM 2 chooses that mask, and so its IoU,
-        by looking at all of a point's masks.
+        SAM 2 runs its own forward pass, because it chooses that mask, and so its IoU, by looking
+        at all of a point's masks.
         """
+        if not self._is_sam2:
+            return self._predict(points, threshold, slice(0, 1))
         out = self._network(
             image_embeddings=self._embeddings,
             input_points=points,
@@ -82,6 +85,10 @@ class Decoder:
 
         They are the network's answers to an ambiguous prompt.
         """
+        return self._predict(points, threshold, slice(1, None))
+
+    def _predict(self, points: Tensor, threshold: float, masks: slice) -> tuple[Tensor, Tensor]:
+        """Predict the given `masks` among the four that the network has for each point."""
         prompts, _ = self._network.prompt_encoder(
             input_points=points, input_labels=_labels(points), input_boxes=None, input_masks=None
         )
@@ -89,9 +96,8 @@ class Decoder:
             points.shape[1], -1, -1
         )
         tokens, image = self._transform(torch.cat([learned, prompts[0]], dim=1))
-        # The first mask token is the one that `one_each` uses.
         first_mask = len(self._learnt) - 1
-        scores = self._layers.iou_prediction_head(tokens[:, first_mask - 1])[:, 1:].cpu()
+        scores = self._layers.iou_prediction_head(tokens[:, first_mask - 1])[:, masks].cpu()
         likely = scores > threshold
         has_likely_mask = likely.any(1)
         kept_points, kept_masks = (
@@ -100,7 +106,7 @@ class Decoder:
         )
         if not len(kept_points):
             return scores[likely].view(0, 1, 1), scores[likely]
-        _, *networks = enumerate(self._layers.output_hypernetworks_mlps, first_mask)
+        networks = list(enumerate(self._layers.output_hypernetworks_mlps, first_mask))[masks]
         filters = torch.stack(
             [network(tokens[kept_points, index]) for index, network in networks], dim=1
         )

@@ -227,9 +227,6 @@ basicvsr:                       # CVPR 2021
   compared:
     options: &compared_basicvsr {channels: 16, blocks: 6, upsample_channels: 8, base: bicubic, flow: dis}
     training: {<<: *compared, rate: 4.0e-3}
-  small_spynet:                 # with a flow network that was trained for minutes
-    options: {<<: *small_basicvsr, flow: own}
-    training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
 
 lite:                           # this project's own network; the study `lite` trains its weights in these parts
   shipped: {}
@@ -375,9 +372,6 @@ seem_edvr:                      # SEEM: starts from a trained EDVR; the rate of 
   small:
     options: *small_edvr
     training: *small_edvr_tuned
-  small_seem_only:
-    options: *small_edvr
-    training: {<<: *small_edvr_tuned, groups: *seem_only}
 seem_basicvsr:
   published:
     as_published: true
@@ -401,9 +395,6 @@ seem_basicvsr:
   small:
     options: *small_basicvsr
     training: *small_recurrent_tuned
-  small_seem_only:
-    options: *small_basicvsr
-    training: {<<: *small_recurrent_tuned, groups: *seem_only}
   claims:                       # the study claims_seem; nothing is frozen
     options: {<<: *claims_basicvsr, aided: true}
     training: *claims_seem
@@ -422,7 +413,7 @@ basicvsr_metasr: &any_scale     # one network for all scales, starting from Basi
     as_published: true
     training: &vimeo_any_scale {<<: *published_any_scale, clip_length: 7, mirror: true}
   small:
-    options: &small_head {channels: 16, blocks: 3, hidden: 32, base: bicubic, flow: dis}
+    options: {channels: 16, blocks: 3, hidden: 32, base: bicubic, flow: dis}
     training: &small_any_scale
       <<: *small_recurrent
       iterations: 450
@@ -451,18 +442,6 @@ basicvsr_dcgu:
       groups: [{prefix: head., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]
       validate_every: 400
       ema: null
-  small_square:                 # Tables 4 to 6 in minutes
-    options: {<<: *small_head, points: square, gate: false, gps: false, range_filter: none}
-    training: *small_any_scale
-  small_lps:
-    options: {<<: *small_head, gate: false, gps: false}
-    training: *small_any_scale
-  small_lps_gate:
-    options: {<<: *small_head, gps: false}
-    training: *small_any_scale
-  small_context_bicubic:
-    options: {<<: *small_head, context: bicubic}
-    training: *small_any_scale
 basicvsr_plusplus_liif: &any_scale_plusplus
   published:
     as_published: true
@@ -646,26 +625,11 @@ dap_64:                         # WACV 2023; the authors published no code, so s
     options: {attention: false}
     training: *dap
   small:
-    options: &small_dap {channels: 16, encoder_channels: 16, levels: 3, blocks: 2, base: bicubic}
-    training: &small_dap_training
+    options: {channels: 16, encoder_channels: 16, levels: 3, blocks: 2, base: bicubic}
+    training:
       <<: *small_edvr_training
       iterations: 1000
       rate: 1.0e-3
-  small_none:                   # the ablation in minutes
-    options: {<<: *small_dap, offsets: false, pyramid: false, attention: false}
-    training: *small_dap_training
-  small_attention:
-    options: {<<: *small_dap, offsets: false, pyramid: false}
-    training: *small_dap_training
-  small_offsets:
-    options: {<<: *small_dap, pyramid: false, attention: false}
-    training: *small_dap_training
-  small_offsets_pyramid:
-    options: {<<: *small_dap, attention: false}
-    training: *small_dap_training
-  small_features:               # twice the hidden state, as DAP-128 has of DAP-64
-    options: {<<: *small_dap, channels: 32}
-    training: *small_dap_training
   claims:                       # the study claims_dap: the published depth at half the width, with a narrow encoder
     options: &claims_dap {channels: 32, encoder_channels: 16, levels: 3, base: bicubic, aided: true}
     training: &claims_dap_training
@@ -824,10 +788,8 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
       clip_gradients: 1.0
       validate_every: 200
       ema: 0.99
-  small_denoiser_without_dcm: {options: {stage: denoiser, modules: [capm]}, training: *small_sdatc}
-  small_denoiser_without_capm: {options: {stage: denoiser, modules: [dcm]}, training: *small_sdatc}
   small:
-    training: &small_sdatc_decoder
+    training:
       <<: *small_sdatc
       iterations: 200
       batch: 2
@@ -839,16 +801,6 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
         - {prefix: cfw., rate: 1, frozen: 0}
       losses: [{kind: l1, weight: 1}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 0.5}]
       validate_every: 100
-  small_without_stam:
-    options: {modules: [dcm, capm, cfw]}
-    training:
-      <<: *small_sdatc_decoder
-      groups: [{prefix: "", rate: 0, frozen: 0}, {prefix: vae_prompts., rate: 1, frozen: 0}, {prefix: cfw., rate: 1, frozen: 0}]
-  small_without_cfw:
-    options: {modules: [dcm, capm, stam]}
-    training:
-      <<: *small_sdatc_decoder
-      groups: [{prefix: "", rate: 0, frozen: 0}, {prefix: vae_prompts., rate: 1, frozen: 0}, {prefix: stam., rate: 1, frozen: 0}]
   claims_denoiser:              # the study claims_sdatc
     options: &claims_denoiser {stage: denoiser, dcm_blocks: 2, channels: [32, 32], control_multiples: [1, 1], attention: [false, false],
                                vae_channels: [8, 16, 32], latents: 8, groups: 4, steps: 2}
@@ -896,20 +848,14 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
       groups: [*rest, *capm, *stam, {prefix: cfw., rate: 1, frozen: 0}]
       losses: [{kind: l1, weight: 1}, {kind: frame_difference, weight: 0.5}]
 star_mini:                      # arXiv:2501.02976
-  small: &small_star
-    training: &small_star_training
+  small:
+    training:
       <<: *small_sdatc
       iterations: 300
       batch: 2
       clip_length: 5
       losses: [{kind: own, weight: 1, of: residual}, {kind: own, weight: 0.01, of: frequency}]
       validate_every: 150
-  small_released:               # gates and loss as in the released code: the gates hardly see their input, and the loss has no gradient
-    options: {liem: released, frequency: released}
-    training: *small_star_training
-  small_without:
-    options: {liem: none, frequency: none}
-    training: {<<: *small_star_training, losses: [{kind: own, weight: 1, of: residual}]}
   claims:                       # the study claims_star
     options: &claims_star {channels: [32, 32], head: 32, vae_channels: [8, 16, 32, 32], latents: 16, groups: 4, steps: 2, frequency: decoded}
     training: &claims_star_training
@@ -1238,7 +1184,7 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
     training: {<<: *ada_meta, meta: null}
   small_tsr:                    # minutes on one core
     options: &small_ada {tsr_channels: 16, tsr_blocks: 2, channels: 16, blocks: 3}
-    training: &small_ada_tsr
+    training:
       <<: *small_edvr_training
       iterations: 300
       batch: 2

@@ -276,7 +276,7 @@ stages:
             - ${item.recipe}
       deps:
         - data/hr/${item.corpus}
-        - ${item.reads[0]} # its LR clips, priors, initial checkpoint and further corpora, if any
+        - ${item.reads[0]} # its LR clips, priors, initial checkpoint, points and further corpora, if any
         - ${item.reads[1]}
         - ${item.reads[2]}
         - ${item.reads[3]}

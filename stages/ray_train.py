@@ -24,10 +24,12 @@ from pipelines.support import settings
 from pipelines.support.console import status
 from pipelines.support.console.notes import Note, show
 from pipelines.support.disk import files
+from pipelines.support.errors import Diverged
 from pipelines.training import (
     failures,
     loop,  # noqa: F401  the workers run it, so the stage's fingerprint must have it
     saved_network,
+    search,
 )
 from pipelines.training.monitoring import Points
 from pipelines.training.optimisation import own_schedule, schedules
@@ -48,6 +50,7 @@ def train(
     record: Record,
     out: Path,
     headline: Callable[[int], str],
+    is_point: bool = False,
 ) -> None:
     """Train a network, resume its training or reuse a finished one, and write it to `out`.
 
@@ -61,12 +64,16 @@ def train(
         out: the folder for the weights and the record.
         headline: takes the number of steps done, and returns the first note of the record, such as
             "trained for 500 steps on reds/bi_x4".
+        is_point: whether it is a point of a search. Most of those are meant to be poor, so none
+            gets a warning or a place among MLflow's models.
 
     Raises:
         VSRError: the recipe does not fit the clips, MLflow does not answer before or after the
             training, the training fails, or an input changed meanwhile.
     """
     earlier = find_training(stage)
+    if earlier and search.has_diverged(earlier.record):
+        raise Diverged(f"it repeats {earlier.record['name']}, which diverged: lower `rate`.")
     # Errors in the recipe surface here, before the training waits for its GPUs.
     inspected = placement.on_worker(partial(_inspect, build, schedule))
     task_notes, long, split, is_extensible, parameters = inspected
@@ -109,7 +116,7 @@ def train(
             steps_ran = state.get("steps_ran")
             outcome = state.get("selection", {}).get("outcome")
             # The few steps of a trial show nothing, and an earlier release's state has no evidence.
-            evidence = None if is_trial else state.get("evidence")
+            evidence = None if is_trial or is_point else state.get("evidence")
             failed = (
                 failures.find(schedule, outcome, evidence, with_scores=split != "test")
                 if evidence
@@ -176,7 +183,7 @@ def train(
             )
             # Only networks that restore clips are registered as models, not the flow networks
             # inside them.
-            registered = tracked.MODEL if restores else None
+            registered = tracked.MODEL if restores and not is_point else None
             tracking.register_model(
                 run,
                 record["name"],

@@ -24,4 +24,5 @@ comparisons:
     corpus: parallax
     degradations: [bi_x4, bd_x4, aniso_x4, crf25_x4, bi_x4_t2]
     training: {iterations: 50}    # the default is 150
+    validations: 4                # the default is 8
     references: [bicubic, lite_clean]

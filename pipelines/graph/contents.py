@@ -19,7 +19,7 @@ from pipelines.clips.captions import stored
 from pipelines.graph.run import Run
 from pipelines.support.disk import digests
 from pipelines.support.layout import MANIFEST
-from pipelines.training.saved_network import RECORD
+from pipelines.training.saved_network import RECORD, Record
 
 
 class StoredClip(NamedTuple):
@@ -189,9 +189,14 @@ class Contents:
             }
         return self._captions[store]
 
+    def record(self, network: str) -> Record | None:
+        """The record of a network, given DVC's hash of its folder; None if it is not available."""
+        record: Record | None = self._parse(self.files(network).get(RECORD, ""))
+        return record
+
     def left_out(self, network: str) -> set[str]:
         """The clips that a network's record lists as left out, given DVC's hash of its folder."""
-        record = self._parse(self.files(network).get(RECORD, "")) or {}
+        record = self.record(network) or {}
         return {repeat["clip"] for repeat in record.get("left_out", ())}
 
     def weights(self, network: str) -> str:

@@ -29,12 +29,17 @@ from pipelines.params.overlaps import qualified
 from pipelines.support import layout
 from pipelines.support.console.notes import briefly
 from pipelines.support.disk import digests
+from pipelines.training import search
 
 PRIOR, WEIGHTS, NETWORK = "prior", layout.TRAINED, "network"
 """The names of inputs in a key. Stores are named by their folder, such as `data/hr`."""
 
 CAPTIONS = "captions"
 """The name of an input that a key has only if its network reads the caption of one of its clips."""
+
+UNDECIDED = "training.undecided"
+"""A setting that a key has only while the winner of its search is unknown. It has the `names` of
+the searched settings, and the hashes of the `points`, so that it fits no other search."""
 
 _UNREAD = "?"
 """The only entry of a fingerprint that is not available. Its value is the fingerprint's MD5."""
@@ -98,6 +103,11 @@ class Key:
                 own_code[file] = digest
         return replace(self, settings=own_settings, code={**self.code, "stages": own_code})
 
+    @property
+    def open_settings(self) -> list[str]:
+        """The names of the settings that a search has yet to choose, such as `training.rate`."""
+        return list(self.settings[UNDECIDED]["names"]) if UNDECIDED in self.settings else []
+
     def does_the_same_as(self, other: Key) -> bool:
         """Whether two keys differ at most in their inputs."""
         return (self.kind, self.settings, self.code) == (other.kind, other.settings, other.code)
@@ -145,11 +155,27 @@ class Keys:
         """
         code = self._code(run)
         inherited = _take_inherited_settings(code)
-        effective = settings.effective(run, inherited, self._option_defaults)
+        chosen = self._chosen(run)
+        effective = settings.effective(run, inherited, self._option_defaults, chosen)
+        if run.points and chosen is None:
+            names = {f"training.{key}" for values in run.points.values() for key in values}
+            hashes = sorted(run.deps.get(path, "") for path in run.points)
+            effective[UNDECIDED] = {"names": sorted(names), "points": hashes}
         # A folder of `code` is empty if it held only inherited settings, and must not count then.
         return Key(
             run.kind, effective, {folder: code[folder] for folder in code if code[folder]}, {}
         )
+
+    def _chosen(self, run: Run) -> Mapping[str, Any] | None:
+        """The values of the best point of a run's search; None without one, or if it is unknown."""
+        points = []
+        for path, values in run.points.items():
+            record = self.contents.record(run.deps.get(path, ""))
+            if record is None:
+                return None
+            points.append(search.point_of(values, record))
+        best = search.winner(points)
+        return best["values"] if best else None
 
     def _code(self, run: Run) -> dict[str, dict[str, str]]:
         code: dict[str, dict[str, str]] = {}
@@ -177,7 +203,7 @@ class Keys:
         md5 = run.deps[path]
         declared = kind_of_run(run).input_at(path, run)
         role = declared.role or folder_of(path)
-        if declared.read is Read.REPEATS:
+        if declared.read in (Read.REPEATS, Read.SCORE):
             return {}
         if declared.read is Read.CLIPS:
             alike = self._stores_like(run, declared)
@@ -365,7 +391,7 @@ def changed_settings_or_code(old: Key, new: Key) -> str | None:
         # Without the old fingerprint, inherited settings are not known either.
         if folder in ("networks", "profiles") and old.code[folder] != new.code.get(folder):
             return "the code or the recipe of its network changed"
-    for name in _changed_names(old.settings, new.settings):
+    for name in changed_settings(old, new):
         before = repr(old.settings[name]) if name in old.settings else "unset"
         now = repr(new.settings[name]) if name in new.settings else "unset"
         return f"{name} was {before} and now is {now}"
@@ -375,6 +401,13 @@ def changed_settings_or_code(old: Key, new: Key) -> str | None:
             return f"the code of {old.kind} changed"
         files += _changed_names(old.code.get(folder, {}), new.code.get(folder, {}))
     return f"{briefly(sorted(set(files)))} changed" if files else None
+
+
+def changed_settings(old: Key, new: Key) -> list[str]:
+    """The sorted names of the settings that differ, except those that a search has yet to choose."""
+    unknown = tuple(f"{name}." for name in (UNDECIDED, *old.open_settings, *new.open_settings))
+    changed = _changed_names(old.settings, new.settings)
+    return [name for name in changed if not f"{name}.".startswith(unknown)]
 
 
 def changed_clips(old: Content, new: Content) -> list[str]:

@@ -60,6 +60,8 @@ class Read(Enum):
     """The clips of all its priors, in the order of its option `--priors`."""
     REPEATS = auto()
     """Only which training clips repeat its test and validation clips. The key lacks those clips."""
+    SCORE = auto()
+    """Only whether this point of a search is the best. The key has the best one's values instead."""
 
 
 @dataclass(frozen=True)
@@ -295,6 +297,8 @@ class StageKind:
     def input_at(self, path: str, run: Run) -> Input:
         """The declaration of a run's input. All bytes count of one that is not declared."""
         fitting = _closest(path, self.inputs, lambda each: each.path)
+        is_point = path in run.points
+        fitting = [each for each in fitting if (each.read is Read.SCORE) == is_point]
         if len(fitting) > 1 and fitting[0].role:
             (entry,) = run.values_of("params.yaml").values()
             fitting = [each for each in fitting if path.endswith(f"/{entry[each.role]}")]

@@ -74,6 +74,15 @@ class Run:
                 values[key] = value
         return values
 
+    @cached_property
+    def points(self) -> dict[str, Mapping[str, Any]]:
+        """The keys of a recipe that each point of its search tries, by the point's folder."""
+        points = {}
+        for key, value in self.values_of("params.yaml").items():
+            if key.startswith("experiments.") and isinstance(value, Mapping):
+                points |= value.get("search") or {}
+        return {f"{layout.TRAINED}/{name}": values for name, values in points.items()}
+
     @property
     def inputs(self) -> list[str]:
         """The paths of the dependencies that are data, and not fingerprints of code."""

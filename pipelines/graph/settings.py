@@ -48,7 +48,12 @@ _SAME_AS_UNSET = {
 """What an optional key means while it is unset. Its schema has only the default None."""
 
 
-def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDefaults) -> Settings:
+def effective(
+    run: Run,
+    inherited: Mapping[str, Any],
+    option_defaults: OptionDefaults,
+    chosen: Mapping[str, Any] | None = None,
+) -> Settings:
     """Reduce a run's params to the values that can change its result, by dotted name.
 
     Args:
@@ -56,6 +61,7 @@ def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDef
             inherits them. The params show a profile only as it is written, so these values come
             from the run's fingerprints.
         option_defaults: looks up a network's default options. An option at its default is left out.
+        chosen: the keys of its recipe that a search has chosen. They count as if they were written.
     """
     if run.kind == FOREIGN:
         return {"command": run.command, **_flatten(run.params)}
@@ -68,6 +74,11 @@ def effective(run: Run, inherited: Mapping[str, Any], option_defaults: OptionDef
         settings["name"] = name  # it seeds the random draws
     for key, profile in run.values_of(METHODS).items():
         method = key.partition(".")[0]
+        if chosen:
+            profile = {**profile, "training": {**profile["training"], **chosen}}
+        if chosen and "training" in inherited:
+            recipe = _canonical(params.Training, {**inherited["training"], **chosen})
+            inherited = {**inherited, "training": recipe}
         # The profile comes first, so that an experiment's seed replaces its own.
         settings = _settings_of_profile(method, {**profile}, inherited, option_defaults) | settings
     for option in kind.options:

@@ -241,7 +241,7 @@ class Params(Strict):
     def profile_name(self, method: str) -> str:
         """A name that only `profile_of(method)` has among the profiles of its network."""
         chosen = self.experiments.get(method) or self.baselines[method]
-        is_overridden = isinstance(chosen, Experiment) and chosen.overrides
+        is_overridden = isinstance(chosen, Experiment) and chosen.has_own_recipe
         return f"{chosen.profile}@{method}" if is_overridden else chosen.profile
 
     @property

@@ -77,12 +77,26 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
         if is_wanted or any(stage in targets for stage in _of_cell(cell)):
             cells.append(cell)
     tested = {cell[:2] for cell in cells}
-    measured = [
-        each
-        for each in product(loaded.tested, loaded.tests.corpora)
-        if each in tested or each[0] not in restricted or f"measure@{'-'.join(each)}" in targets
-    ]
+    timed = timed_by(loaded)
+    wanted = set()
+    for method, corpus in product(loaded.tested, loaded.tests.corpora):
+        if f"measure@{method}-{corpus}" in targets:
+            wanted.add((method, corpus))
+        if (method, corpus) in tested or method not in restricted:
+            wanted.add((timed.get(method, method), corpus))
+    measured = [each for each in product(loaded.tested, loaded.tests.corpora) if each in wanted]
     return Selection(cells, measured, _stores(loaded, cells, targets))
+
+
+def timed_by(loaded: Params) -> dict[str, str]:
+    """Map each experiment of a comparison to the one of its row whose time and size are measured.
+
+    The networks of a row differ only in their weights, so one measurement serves all of them.
+    """
+    first: dict[tuple[str, str], str] = {}
+    for name, place in sorted(loaded.compared.items(), key=lambda item: item[1].seed):
+        first.setdefault(place.row, name)
+    return {name: first[place.row] for name, place in loaded.compared.items()}
 
 
 def _is_allowed(loaded: Params, cell: Cell) -> bool:

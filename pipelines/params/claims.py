@@ -32,9 +32,10 @@ class PublishedFigures(Strict):
 class Claim(Strict):
     """An ablation: the claim that the experiments `with` some part beat those `without` it.
 
-    Each of the two sides lists one experiment per seed. Both sides must have the same training
-    data, number of steps and seeds. If such a difference is what the claim tests, name it in
-    `subject`.
+    Each of the two sides names a row of a comparison, which stands for all of its seeds, or lists
+    one experiment per seed. If several comparisons have such rows, `comparison` says which is meant.
+    Both sides must have the same training data, number of steps and seeds. If such a difference is
+    what the claim tests, name it in `subject`.
 
     The sides are compared by `metric` under `degradation`, on the test clips of `corpus`. Without
     `corpus`, the clips of all tested corpora that have this metric are pooled. With
@@ -56,6 +57,7 @@ class Claim(Strict):
     title: str | None = None
     with_: Side = Field(alias="with")
     without: Side
+    comparison: Name | None = None
     corpus: Name | None = None
     degradation: Name
     metric: Term

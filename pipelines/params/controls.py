@@ -88,7 +88,10 @@ def settings(params: Params, name: str) -> Settings:
     if training is None:
         return inherited | _flat(own)
     own |= experiment.model_dump(include={"corpus", "degradation", "overlaps"})
-    return _flat({**own, "training": training.model_dump(mode="json"), "start": inherited})
+    recipe = training.model_dump(mode="json", exclude=set(experiment.searched_keys))
+    if experiment.search:  # the values that it will choose are not known here
+        own["search"] = list(experiment.search.values())
+    return _flat({**own, "training": recipe, "start": inherited})
 
 
 def _flat(tree: Mapping[str, Any]) -> Settings:
@@ -178,6 +181,9 @@ def check_options(params: Params) -> None:
     Loading the params does not call this, so that stored results with such a claim still open.
     """
     for name, claim in params.claims.items():
+        places = filter(None, map(params.compared.get, claim.experiments))
+        if any(params.comparisons[each.comparison].listed(each.method).options for each in places):
+            continue  # a row's `options` are no accident
         tested, control = (settings(params, side[0]) for side in (claim.with_, claim.without))
         changed = _changed_keys(tested, control)
         if "method" in changed or not any(key.startswith("training.") for key in changed):

@@ -266,6 +266,22 @@ class Experiment(MethodProfile):
     tested_under: Names | None = optional()
     """The only degradations under which it is tested. With `[]`, it is not tested at all, which
     suits a first stage of training."""
+    search: Annotated[dict[Name, dict[str, Any]], Field(min_length=1)] | None = optional()
+    """The points of a search, each with the keys of its recipe in which it differs from the others.
+    This experiment gets the keys of the point with the best PSNR on the validation clips. `tune` of
+    a comparison generates this."""
+    point: bool | None = optional()
+    """Whether it is a point of a search, or a stage of one. If it diverges, no run stops."""
+
+    @property
+    def has_own_recipe(self) -> bool:
+        """Whether its `training` or its `search` changes the recipe of its profile."""
+        return bool(self.overrides or self.search)
+
+    @property
+    def searched_keys(self) -> list[str]:
+        """The keys of its recipe that its `search` chooses."""
+        return sorted({key for values in (self.search or {}).values() for key in values})
 
     @property
     def corpora(self) -> list[str]:

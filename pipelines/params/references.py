@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
-from pipelines.params import controls, faults
+from pipelines.params import controls, faults, overlaps
 from pipelines.params.comparisons.schema import Compared
 from pipelines.params.comparisons.table import table
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
@@ -25,6 +25,10 @@ if TYPE_CHECKING:
 
 MOST_STORES = 20
 """The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
+MOST_HELD_OUT = 5
+"""The most further corpora that a training depends on one by one, to leave out their clips."""
+MOST_READS = MOST_STORES + MOST_HELD_OUT
+"""The most inputs of a training beside its first HR clips, with its initial checkpoint and points."""
 
 _OF_METHOD = re.compile(r"(params\.yaml: comparisons\.\w+: )(\w+)(: .*)", re.DOTALL)
 """A message that begins with the `place_of` a comparison's method."""
@@ -56,7 +60,10 @@ def check(params: Params) -> None:
     for metric in params.margins:
         with _collect_errors(errors):
             _check_known("metric of tests.corpora", metric, scored, "margins")
-    # Claims follow the initial checkpoints of their experiments, so those must be valid.
+    # Searches and claims follow the initial checkpoints of experiments, so those must be valid.
+    for key in () if errors else params.experiments:
+        with _collect_errors(errors):
+            _check_search(params, key)
     for key in () if errors else params.claims:
         with _collect_errors(errors):
             _check_claim(params, key)
@@ -302,22 +309,25 @@ def _check_overrides(params: Params, errors: list[str]) -> None:
 def _remedy(params: Params, key: str, row: Compared) -> str:
     """End the sentence about a recipe whose keys conflict, with those that the user can remove."""
     comparison, experiment = params.comparisons[row.comparison], params.experiments[key]
-    own = next(each.training for each in comparison.methods if each.method == row.method)
-    written = [*own, *(comparison.training if isinstance(comparison.training, dict) else ())]
-    for name in written:
+    written = dict.fromkeys(comparison.listed(row.method).training, "training")
+    written |= dict.fromkeys(comparison.common_keys, "training")
+    for name, section in (dict.fromkeys(comparison.grid, "tune") | written).items():
         others = {
             each: value for each, value in (experiment.overrides or {}).items() if each != name
         }
         with suppress(ValidationError):
             profile = params.methods[experiment.method][experiment.profile]
             experiment.model_copy(update={"overrides": others}).overridden(profile)
-            return f"; remove `{name}` from `training`, or leave that method out."
+            return f"; remove `{name}` from `{section}`, or leave that method out."
     return "."
 
 
 def _row_of(params: Params, experiment: str) -> Compared | None:
-    """The row of a comparison that an experiment is a stage of, if any."""
-    return next((row for row in params.compared.values() if experiment in row.stages), None)
+    """The row of a comparison that an experiment is a stage or a point of, if any."""
+    for row in params.compared.values():
+        if experiment in row.stages or experiment in row.preparing:
+            return row
+    return None
 
 
 def place_of(params: Params, experiment: str) -> str:
@@ -409,7 +419,7 @@ def _check_mix(params: Params, key: str) -> None:
             f"params.yaml: {user}: its corpora have different prompts: give them the same "
             "`prompt`, or use `captions`."
         )
-    stores = len(experiment.corpora) + len(experiment.pairs) * (1 + len(experiment.prior_names))
+    stores = _stores(experiment)
     most = (MOST_STORES // len(experiment.corpora) - 1) // (1 + len(experiment.prior_names))
     if stores > MOST_STORES and most and _row_of(params, key):
         raise VSRError(
@@ -423,6 +433,43 @@ def _check_mix(params: Params, key: str) -> None:
             f"and a stage can depend on {MOST_STORES}: list fewer corpora or degradations, or "
             "join some degradations in one recipe by a `choice`."
         )
+
+
+def _check_search(params: Params, key: str) -> None:
+    """Check that an experiment's points are judged on validation clips, and are not too many."""
+    experiment = params.experiments[key]
+    if not experiment.search:
+        return
+    user = place_of(params, key)
+    if params.profile_of(key).training is None:
+        raise VSRError(f"params.yaml: {user}: it has no `training` to tune: remove `search`.")
+    for name, values in experiment.search.items():
+        _check_known("experiment", name, params.experiments, user)
+        point, recipe = params.experiments[name], params.profile_of(name).training
+        if not (point.point and recipe and recipe.selects) or point.search:
+            raise VSRError(
+                f"params.yaml: {user}: {name} is no point of a search: give it `point: true`, no "
+                "`search`, and `keep: best` or `patience`, with which it never sees test clips."
+            )
+        if lacking := values.keys() - (point.overrides or {}).keys():
+            raise VSRError(
+                f"params.yaml: {user}: its point {name} does not try `{min(lacking)}`: add that to "
+                "the point's `training`."
+            )
+    others = set(overlaps.held_out_corpora(params, key)).difference(experiment.corpora)
+    reads = _stores(experiment) - 1 + (experiment.start != SCRATCH)
+    room = MOST_READS - reads - (len(others) if len(others) <= MOST_HELD_OUT else 1)
+    if len(experiment.search) > room:
+        raise VSRError(
+            f"params.yaml: {user}: its search has {len(experiment.search)} points, and beside its "
+            f"clips one training can read {max(room, 0)}: list fewer values under `tune`, or fewer "
+            "`degradations`, or set `tune: false`."
+        )
+
+
+def _stores(experiment: Experiment) -> int:
+    """The number of stores of HR clips, LR clips and priors that an experiment reads."""
+    return len(experiment.corpora) + len(experiment.pairs) * (1 + len(experiment.prior_names))
 
 
 def _check_latents(params: Params, errors: list[str]) -> None:
@@ -461,7 +508,7 @@ def _check_starts(params: Params, errors: list[str]) -> None:
             _check_known("network", name, networks - set(params.joins), f"joins.{key}")
     for key, experiment in params.experiments.items():
         needs[key] = (experiment.start,)
-        _check_known("start", experiment.start, networks | {SCRATCH}, f"experiments.{key}")
+        _check_known("start", experiment.start, networks | {SCRATCH}, place_of(params, key))
 
     done: set[str] = set()
 

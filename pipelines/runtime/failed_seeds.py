@@ -85,7 +85,7 @@ def _lineage(loaded: Params, network: str) -> Iterator[str]:
 def _row_of(loaded: Params, experiment: str) -> tuple[str, str]:
     """A value that the seeds of one method share."""
     if place := loaded.compared.get(experiment):
-        return place.comparison, place.method
+        return place.row
     return loaded.experiments[experiment].profile, controls.recipe_and_seeds(loaded, experiment)[0]
 
 

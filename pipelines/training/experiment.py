@@ -23,14 +23,14 @@ from pipelines.support import layout
 from pipelines.support.console.notes import show
 from pipelines.support.disk import files
 from pipelines.support.errors import VSRError
-from pipelines.training import saved_network
+from pipelines.training import saved_network, search
 from pipelines.training.batches import captions, symmetry
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.preflight import check_discriminator, rehearsal
 from pipelines.training.restoration import Restoration
 from pipelines.training.saved_network import Record
 from pipelines.training.starts.warm_start import Beginning, begin_with
-from pipelines.training.tasks import Clips, task_on
+from pipelines.training.tasks import Clips, initial_network, task_on
 
 _OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "frozen", "failures")
 """Record fields that an untrained experiment copies from its initial checkpoint."""
@@ -201,6 +201,15 @@ class Setup:
                 for clip in Store(self.root / layout.HR / corpus).clips.values():
                     if (hr := clip.attributes).split == split:
                         yield clip.frames, int(hr.height / scale), int(hr.width / scale)
+
+    def save_diverged(self, training: Training, record: Record) -> Record:
+        """Save a point of a search that has diverged, and return its completed record.
+
+        It gets its initial weights, so that it is a network like any other to the later stages.
+        """
+        network = initial_network(self.entry.method, self.profile.arguments, training, self.start)
+        record = {**record, "notes": [search.DIVERGED], "failures": [search.DIVERGED]}
+        return saved_network.write(self.root / layout.TRAINED / self.name, network, record)
 
     def adopt_start(self, run_key: str) -> None:
         """Save an experiment that has no training, with the weights of its initial checkpoint.

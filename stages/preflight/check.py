@@ -8,7 +8,7 @@ from __future__ import annotations
 from pipelines.clips.datasets import locations
 from pipelines.evaluation import protocols
 from pipelines.graph.kinds.preflight import CHECK
-from pipelines.params import controls
+from pipelines.params import Params, controls
 from pipelines.params.cells import listed_prior_stages
 from pipelines.runtime.dvc import cells_file
 from pipelines.runtime.scheduler import data_checks, readiness, traits, unscored
@@ -41,6 +41,7 @@ def run(job: Job) -> None:
     for stage in priors:
         print(f"no training or test reads {stage}: to compute it, name it as a target.", flush=True)
     readiness.check(loaded, [each for each in readiness.all_stages(loaded) if each not in priors])
+    _check_variants(loaded)
     cells = unscored.shown_cells(loaded)
     methods = loaded.networks_tested.keys() & {method for method, _, _ in cells}
     without_score = unscored.reasons(ROOT, loaded, cells, traits.of_new_networks(loaded, methods))
@@ -50,6 +51,13 @@ def run(job: Job) -> None:
         # `vsr repro` shows a stage's last line apart, as its result. Without this line, that could
         # be the last item of a list.
         print("found no error in params.yaml, the networks or their weights")
+
+
+def _check_variants(loaded: Params) -> None:
+    if any(row.options for each in loaded.comparisons.values() for row in each.methods):
+        from pipelines.training.preflight import variants  # it imports torch
+
+        variants.check(loaded)
 
 
 if __name__ == "__main__":

@@ -42,7 +42,7 @@ STEPS, BATCH = 10, 2
 def write(project, **keys):
     budget = {"iterations": STEPS, "batch": BATCH, "crop": 16}
     common = {"corpus": ["own", "more"], "degradations": ["bd_x4", "bi_x4_t2"], "training": budget}
-    tree = study(**(common | {"references": []} | keys))
+    tree = study(**(common | {"references": [], "tune": False} | keys))
     tree["corpora"] = {
         "own": collage(1, side=96, frames=7, train=2, validation=1, test=1),
         "more": collage(2, side=96, frames=7, train=2, validation=1),

@@ -8,9 +8,8 @@ from pipelines.graph.kind import Input, Read
 from pipelines.graph.kinds import guidance
 from pipelines.graph.study import Study
 from pipelines.params import overlaps
+from pipelines.params.references import MOST_HELD_OUT as MOST
 from pipelines.support import layout
-
-MOST = 5
 
 _OF_ONE = Input(
     layout.HR + "/${item.other}/" + layout.MANIFEST,

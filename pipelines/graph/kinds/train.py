@@ -12,19 +12,17 @@ from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params import BaseTraining, Params
 from pipelines.params.methods import IN_STEP, SCRATCH
-from pipelines.params.references import MOST_STORES
+from pipelines.params.references import MOST_READS
 from pipelines.support import layout
-
-_MOST_READS = MOST_STORES + held_out.MOST
-"""The first HR store is not in the slot, which leaves room for the initial checkpoint."""
 
 
 def _in_slot(declared: Input) -> Input:
-    comment = "its LR clips, priors, initial checkpoint and further corpora, if any"
-    return replace(declared, slot="reads", most=_MOST_READS, comment=comment)
+    comment = "its LR clips, priors, initial checkpoint, points and further corpora, if any"
+    return replace(declared, slot="reads", most=MOST_READS, comment=comment)
 
 
 START = _in_slot(Input(layout.TRAINED + "/${item.start}", Read.WEIGHTS))
+POINT = _in_slot(Input(layout.TRAINED + "/${item.point}", Read.SCORE))
 
 
 def _entries(study: Study) -> Iterator[Entry]:
@@ -37,6 +35,7 @@ def _entries(study: Study) -> Iterator[Entry]:
             reads += guidance.values(study, name, corpus, degradation)["priors"]
         if experiment.start != SCRATCH:
             reads.append(START.at(start=experiment.start))
+        reads += [POINT.at(point=point) for point in experiment.search or ()]
         guided = guidance.values(study, name, *experiment.pairs[0], further)
         apart = held_out.values(study, name)
         # DVC notices a dropped dependency only if the command changes.
@@ -78,6 +77,7 @@ TRAIN = StageKind(
         shared.HR_CLIPS,
         *map(_in_slot, (shared.LR_CLIPS, guidance.PRIORS, *held_out.INPUTS)),
         START,
+        POINT,
         shared.NETWORK_CODE,
         shared.PROFILE_CODE,
     ),

@@ -4,7 +4,10 @@
 
 - `schema.py` is the entry as a user writes it.
 - `methods.yaml` says what each paper's method needs at each size, and `table.py` reads that file.
-- `expansion.py` makes the tests, the references and the suite.
-- `trainings.py` makes the experiments of one method, and `pairs.py` decides what they train on.
+- `expansion.py` makes the rows, the tests and the suite, and `published.py` the references.
+- `rows.py` finds the networks and priors of one row, and `starts.py` its initial checkpoints.
+- `trainings.py` makes the experiments of one network, and `pairs.py` decides what they train on.
+- `tuning.py` makes the short trainings of a row's search.
+- `claimed_rows.py` replaces the rows that a claim names by their experiments.
 - `generated.py` collects the new entries, and `expanded.py` merges them into the parsed params.
 """

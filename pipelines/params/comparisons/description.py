@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pipelines.params import BaseTraining, Params
-from pipelines.params.methods import SCRATCH
+from pipelines.params import Params, searches
+from pipelines.support.console.notes import counted
 
 
 def lines(loaded: Params, key: str) -> list[str]:
@@ -11,12 +11,17 @@ def lines(loaded: Params, key: str) -> list[str]:
     described = [f"The comparison {key} stands for these experiments:"]
     rows = {name: place for name, place in loaded.compared.items() if place.comparison == key}
     width = max(len(place.title) for place in rows.values())
+    seen = set()
     for place in rows.values():
         stages = ", then ".join(_stage(loaded, name) for name in place.stages)
         start = _start(loaded, loaded.experiments[place.stages[0]].start)
         priors = loaded.experiments[place.stages[-1]].prior_names
         guidance = f", with the prior {' and '.join(priors)}" if priors else ""
         described.append(f"  {place.title:{width}}  {stages}, from {start}{guidance}")
+        points = tuple(loaded.experiments[place.stages[-1]].search or ())
+        if points and points not in seen:  # the seeds of a row share their search
+            seen.add(points)
+            described.append(f"  {'':{width}}  {_search(loaded, place.stages[-1])}")
     suite = loaded.suites[key]
     table = f"They are tested on {', '.join(suite.corpora)} under {', '.join(suite.degradations)}"
     if references := loaded.comparisons[key].references:
@@ -26,18 +31,25 @@ def lines(loaded: Params, key: str) -> list[str]:
 
 def _stage(loaded: Params, name: str) -> str:
     training = loaded.profile_of(name).training
-    return f"{name} ({_steps(training)})" if training else name
+    return f"{name} ({_steps(training.iterations)})" if training else name
 
 
 def _start(loaded: Params, name: str) -> str:
     """What an initial checkpoint is: published weights, a part that is trained first, or none."""
-    if name == SCRATCH:
+    start = loaded.starts.get(name)
+    if start is None:
         return name
-    start = loaded.starts[name]
     if start.training:
-        return f"{name} ({_steps(start.training)})"
+        return f"{name} ({_steps(start.training.iterations)})"
     return f"the weights {start.weights}" if start.weights else name
 
 
-def _steps(schedule: BaseTraining) -> str:
-    return f"{schedule.iterations:,} step{'s' * (schedule.iterations != 1)}"
+def _search(loaded: Params, name: str) -> str:
+    experiment = loaded.experiments[name]
+    points = counted(len(experiment.search or ()), "training")
+    keys = " and ".join(f"`{key}`" for key in experiment.searched_keys)
+    return f"with the {keys} of the best of {points} of {_steps(searches.steps(loaded, name))}"
+
+
+def _steps(count: int) -> str:
+    return f"{count:,} step{'s' * (count != 1)}"

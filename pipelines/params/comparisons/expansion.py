@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from pipelines.params.comparisons import pairs
-from pipelines.params.comparisons.generated import Generated, shipped_methods
-from pipelines.params.comparisons.schema import Compared, ComparedMethod, Comparison
+from pipelines.params.comparisons import claimed_rows, pairs, published, tuning
+from pipelines.params.comparisons.generated import Generated
+from pipelines.params.comparisons.rows import Row
+from pipelines.params.comparisons.schema import Compared, Comparison
 from pipelines.params.comparisons.table import table
 from pipelines.params.comparisons.trainings import Trainings
 from pipelines.params.corpora import GIVEN, RENDERED
@@ -42,6 +42,11 @@ def expand(written: Params, root: Path) -> Generated:
             _add_comparison(key, comparison, generated, root)
         except VSRError as error:
             raise VSRError(f"params.yaml: comparisons.{key}: {error}") from error
+    for key, claim in written.claims.items():
+        try:
+            claimed_rows.resolve(key, claim, generated)
+        except VSRError as error:
+            raise VSRError(f"params.yaml: claims.{key}: {error}") from error
     return generated
 
 
@@ -50,9 +55,11 @@ def _add_comparison(key: str, comparison: Comparison, generated: Generated, root
     tested = [*comparison.degradations, *comparison.curves]
     for name in comparison.curves:
         pairs.check_known(name, generated)
-    rows = [_add_reference(name, comparison, generated) for name in comparison.references]
+    size = comparison.size
+    rows = [published.add_reference(name, size, generated) for name in comparison.references]
+    corpora = pairs.corpora_with("train", comparison, generated)
     for chosen in comparison.methods:
-        rows += _add_method(key, comparison, chosen, generated, root)
+        rows += _add_row(Row(key, comparison, chosen, corpora, generated, root))
     generated.tested_degradations += tested
     generated.degradations += [name for name in tested if name not in (GIVEN, RENDERED)]
     suite = {
@@ -66,33 +73,37 @@ def _add_comparison(key: str, comparison: Comparison, generated: Generated, root
     generated.add("suites", key, suite)
 
 
-def _add_method(
-    key: str, comparison: Comparison, chosen: ComparedMethod, generated: Generated, root: Path
-) -> list[str]:
-    """Add the experiments of one method, and return the names of those that are tested."""
-    corpora = pairs.corpora_with("train", comparison, generated)
-    trainings = Trainings(key, comparison, chosen, corpora, generated, root)
-    known = table().methods.get(chosen.method)
-    networks = pairs.networks_to_train(comparison, generated)
+def _add_row(row: Row) -> list[str]:
+    """Add the experiments of one row, and return the names of those that are tested."""
+    comparison, generated = row.comparison, row.generated
+    paper = table().methods.get(row.chosen.method)
     names = []
-    for (learnt, tested), listed in product(networks, comparison.seeds):
-        name = f"{key}_{chosen.method}"
-        if comparison.train == "each":
-            name += f"_{learnt[0]}"
-        if listed:  # so that adding a seed renames nothing
-            name += f"_seed{listed}"
-        seed = comparison.seed_of(chosen, listed)
+    for learnt, tested in pairs.networks_to_train(comparison, generated):
         generated.degradations += [each for each in learnt if each not in (GIVEN, RENDERED)]
-        generated.compared[name] = Compared(
-            comparison=key,
-            method=chosen.method,
-            title=chosen.title or (known.title if known else chosen.method),
-            note=known.note if known else None,
-            seed=seed,
-            degradations=tuple(tested),
-            stages=tuple(trainings.add(name, learnt, tested, seed)),
-        )
-        names.append(name)
+        network = f"{row.key}_{row.chosen.row}"
+        if comparison.train == "each":
+            network += f"_{learnt[0]}"
+        trainings = Trainings(row, learnt)
+        points = tuning.add(trainings, network)
+        for listed in comparison.seeds:
+            name = f"{network}_seed{listed}" if listed else network  # a new seed renames nothing
+            seed = comparison.seed_of(row.chosen, listed)
+            entries = trainings.add(name, seed)
+            for entry in entries.values() if points.values else ():
+                entry["search"] = points.values
+            if comparison.train == "each":  # else other suites may test it under more
+                entries[name]["tested_under"] = tested
+            generated.compared[name] = Compared(
+                comparison=row.key,
+                method=row.chosen.row,
+                title=row.title,
+                note=paper.note if paper else None,
+                seed=seed,
+                degradations=tuple(tested),
+                stages=tuple(entries),
+                preparing=tuple(points.experiments),
+            )
+            names.append(name)
     return names
 
 
@@ -106,45 +117,3 @@ def _add_tests(corpora: list[str], generated: Generated) -> list[str]:
             generated.entries["tests", "corpora", corpus] = _TEST
             metrics.append(list(_TEST["metrics"]))
     return [name for name in metrics[0] if all(name in others for others in metrics)]
-
-
-def _add_reference(name: str, comparison: Comparison, generated: Generated) -> str:
-    """Add the baseline of `bicubic` or of published weights, unless the name is written already."""
-    if name in generated.written.tested:
-        return name
-    entry = reference(name)
-    if "options" in entry:  # no profile has them
-        generated.entries["methods", entry["method"], name] = {"options": entry.pop("options")}
-        entry["profile"] = name
-    generated.profile(entry["method"], entry["profile"])
-    if "prior" in entry:
-        entry["prior"] = generated.prior(entry["prior"], comparison.size)
-    return generated.add("baselines", name, entry)
-
-
-def reference(name: str) -> dict[str, Any]:
-    """The entry of `baselines` for `bicubic`, or for the published weights of this name.
-
-    The stage `check` finds out whether there are such weights, because that imports PyTorch.
-
-    Raises:
-        VSRError: the name does not begin with that of a method.
-    """
-    for known in table().methods.values():
-        if known.small.weights == name:
-            last = known.small.stages[-1]
-            prior = {"prior": known.small.prior[0]} if known.small.prior else {}
-            return {"method": last.method, "profile": last.profile, "weights": name, **prior}
-    shipped = shipped_methods()
-    methods = [method for method in shipped if f"{name}_".startswith(f"{method}_")]
-    if not methods:
-        raise VSRError(
-            f"the reference {name!r} is no baseline, no other tool and no published weights: "
-            "choose one of those that `vsr weights` lists."
-        )
-    method = max(methods, key=len)
-    profile = "shipped" if "shipped" in shipped[method] else next(iter(shipped[method]))
-    if "published" in shipped[method]:
-        profile = "published"
-    weights = {} if name == "bicubic" else {"weights": name}
-    return {"method": method, "profile": profile, **weights, **table().references.get(name, {})}

@@ -42,7 +42,10 @@ class Generated:
             VSRError: the section has another entry of that name.
         """
         is_written = name in getattr(self.written, section)
-        if is_written or self.entries.setdefault((section, name), entry) != entry:
+        # Rows share starts and priors, but no two may train under one name.
+        is_trained_twice = section == "experiments" and (section, name) in self.entries
+        is_other = self.entries.setdefault((section, name), entry) != entry
+        if is_written or is_trained_twice or is_other:
             raise VSRError(f"it generates {section}.{name}, and that name is taken: rename one.")
         return name
 

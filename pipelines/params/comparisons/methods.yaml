@@ -44,6 +44,11 @@ default_recipe:
   ema: null
   seed: 0
 
+# The default `tune` of such a network. It is the search that chose the learning rates of the shipped networks, in
+# studies/initial_checkpoints.yaml. The published networks have the learning rates of their papers.
+searches:
+  small: {rate: [1.0e-3, 2.0e-3, 4.0e-3]}
+
 # An entry of the same name under `priors` in params.yaml replaces one of these.
 priors:
   small: {sam: sam2_tiny, raft: raft_small}

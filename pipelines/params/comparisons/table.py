@@ -60,6 +60,7 @@ class Table(Strict):
 
     budgets: dict[Size, dict[str, Any]]
     default_recipe: dict[str, Any]
+    searches: dict[Size, dict[str, list[Any]]]
     priors: dict[Size, dict[str, str]]
     parts: dict[str, dict[str, Any]]
     methods: dict[str, Method]

@@ -123,6 +123,7 @@ def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, 
         method, _, profile = name.partition(".")
         chosen = _entry(_profiles(loaded, method), profile)
         fingerprint = _fingerprint_profile(method, chosen, root)
+        fingerprint = _fingerprint_points(profile.partition("@")[2], root, loaded) | fingerprint
         metric = chosen.training.validate_by if chosen.training else None
         if metric and metric in loaded.metrics:
             fingerprint |= of_own_code.of_named_metric(
@@ -138,11 +139,22 @@ def _compute(path: Path, root: Path, loaded: params.Params | None) -> dict[str, 
     return _with_networks_reads(fingerprint, path, root)
 
 
+def _fingerprint_points(experiment: str, root: Path, loaded: params.Params) -> dict[str, str]:
+    """The code that the points of an experiment's search name, since it may get any of them."""
+    entry = loaded.experiments.get(experiment)
+    fingerprint: dict[str, str] = {}
+    for point in (entry.search if entry else None) or ():
+        method = loaded.experiments[point].method
+        fingerprint |= _fingerprint_profile(method, loaded.profile_of(point), root)
+    fingerprint.pop(settings.INHERITED_TRAINING, None)
+    return fingerprint
+
+
 def _profiles(loaded: params.Params, method: str) -> dict[str, params.Profile]:
     """A method's profiles by name, with those that its experiments make by their `training`."""
     profiles = dict(_entry(loaded.methods, method))
     for name, experiment in loaded.experiments.items():
-        if experiment.method == method and experiment.overrides:
+        if experiment.method == method and experiment.has_own_recipe:
             profiles[loaded.profile_name(name)] = loaded.profile_of(name)
     return profiles
 

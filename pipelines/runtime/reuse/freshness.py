@@ -12,6 +12,7 @@ from pathlib import Path
 from pipelines import params
 from pipelines.evaluation import leaks, results, same_frames
 from pipelines.evaluation.results import Cell
+from pipelines.params.cells import timed_by
 from pipelines.runtime import failed_seeds
 from pipelines.runtime.dvc import cells_file, releases
 from pipelines.runtime.reuse import workspace
@@ -50,6 +51,7 @@ def load_results(root: Path) -> list[Cell]:
     def why(path: str) -> str | None:
         return _why_outdated(today, path, workspace.dvc_hash(root, path), writers.get(path, []))
 
+    timed = timed_by(loaded)
     marked = []
     for cell in cells:
         folder = f"{layout.RESULTS}/{cell.method}/{cell.corpus}"
@@ -57,10 +59,23 @@ def load_results(root: Path) -> list[Cell]:
             cell = cell.model_copy(update={"outdated": of_scores})
         elif (cell.cost or cell.timing) and (of_cost := why(f"{folder}/{results.MEASURED}")):
             note = f"its cost is outdated ({of_cost}): run `vsr repro {cell.method}`"
-            notes = (*cell.notes, note)
+            is_timed = timed.get(cell.method, cell.method) == cell.method
+            notes = (*cell.notes, note) if is_timed else cell.notes
             cell = cell.model_copy(update={"cost": None, "timing": None, "notes": notes})
         marked.append(cell)
-    return failed_seeds.marked(marked, loaded, root)
+    return failed_seeds.marked(_with_cost_of_row(marked, timed), loaded, root)
+
+
+def _with_cost_of_row(cells: list[Cell], timed: dict[str, str]) -> list[Cell]:
+    """Give all results of a comparison's row the cost of the one network that is `timed`."""
+    measured = {(cell.method, cell.corpus, cell.lr): cell for cell in cells if cell.timing}
+    completed = []
+    for cell in cells:
+        source = measured.get((timed.get(cell.method, ""), cell.corpus, cell.lr))
+        if source and cell.applicable:
+            cell = cell.model_copy(update={"cost": source.cost, "timing": source.timing})
+        completed.append(cell)
+    return completed
 
 
 def current_results(root: Path, loaded: params.Params) -> list[Cell]:

@@ -20,6 +20,7 @@ from pipelines.graph.key import (
     WEIGHTS,
     Key,
     changed_clips,
+    changed_settings,
     changed_settings_or_code,
     without_test_clips,
 )
@@ -251,6 +252,8 @@ class Today:
             if role in (PRIOR, "tool"):
                 return f"the {'files' if role == 'tool' else role} of {method} changed"
             return f"{path} changed"
+        if self.key(stage).open_settings:
+            return "its search has points that are yet to be trained"
         return "its captions were removed" if CAPTIONS in old.inputs else "its inputs changed"
 
     def _input_roles(self, stage: str) -> Iterator[tuple[str, str]]:
@@ -269,8 +272,8 @@ class Today:
         """Whether a stage with a new key may still produce the same clips or weights as before.
 
         That can happen after its code is edited, after a degradation is renamed, with another
-        `fps`, or when footage cannot be compared clip by clip. Only running the stage then tells
-        whether any byte changes.
+        `fps`, with a wider search, or when footage cannot be compared clip by clip. Only running
+        the stage then tells whether any byte changes.
         Test clips are ignored, because the question is whether a training can be reused.
         """
         key = self.key(stage)
@@ -283,7 +286,7 @@ class Today:
         uncertain = self.uncertain_inputs(stage)
         for earlier in self.index.of_kind(key.kind):
             old = self._keys.of(earlier)
-            same_settings = {**old.settings, "name": ""} == {**key.settings, "name": ""}
+            same_settings = set(changed_settings(old, key)) <= {"name"}
             may_differ = bool(uncertain) or not old.does_the_same_as(key)
             if same_settings and may_differ and agree_except_in(uncertain, old, key):
                 return True

@@ -98,6 +98,8 @@ def _plan(
             plan.twins[stage] = twin
         elif line := _describe_progress(root, today, stage):
             plan.lines.append(line)
+        elif _may_choose_as_before(today, stage):
+            plan.lines.append(f"Will be retrained only if its search chooses other values: {name}.")
         elif _may_be_reused(today, stage):
             plan.lines.append(
                 "Will be retrained only if its training clips or initial weights come out "
@@ -128,6 +130,16 @@ def _has_weights(work: FinishedWork, run: Run) -> bool:
     if not {RECORD, WEIGHTS} <= files.keys():
         return False
     return work.contents.read(files[RECORD]) is not None and work.has(files[WEIGHTS])
+
+
+def _may_choose_as_before(today: Today, stage: str) -> bool:
+    """Whether a training differs from its last run only in what its search has yet to choose."""
+    key = today.key(stage)
+    if not key.open_settings or stage not in today.files.locked:
+        return False
+    old = today.index.keys.of(today.files.locked[stage])
+    is_alike = changed_settings_or_code(old, key) is None
+    return is_alike and agree_except_in(today.uncertain_inputs(stage), old, key)
 
 
 def _may_be_reused(today: Today, stage: str) -> bool:

@@ -7,7 +7,7 @@ from pipelines.graph import dvc_yaml, settings
 from pipelines.graph.run import Run
 from pipelines.graph.study import Study
 from pipelines.params.cells import select
-from pipelines.params.comparisons import expansion
+from pipelines.params.comparisons import published as by_name
 from pipelines.support.errors import VSRError
 from pipelines.training import preflight
 from pipelines.weights.registry import network_weights
@@ -116,7 +116,7 @@ def test_every_name_of_weights_is_a_reference():
     for name in network_weights():
         published = weights.find(name)
         if published.network in methods:
-            entry = expansion.reference(name)
+            entry = by_name.baseline(name)
             options = entry.get("options") or methods[entry["method"]][entry["profile"]].options
             assert entry["method"] == published.network
             assert dict(published.options).items() <= options.items(), name

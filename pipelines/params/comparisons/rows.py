@@ -1,0 +1,113 @@
+"""Finds the networks, profiles and priors that one row of a comparison is trained with."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from pipelines.params.comparisons.generated import Generated
+from pipelines.params.comparisons.schema import ComparedMethod, Comparison
+from pipelines.params.comparisons.table import Needs, Stage, table
+from pipelines.params.methods import Profile
+from pipelines.params.priors import NO_PRIOR, names_in
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError, unknown
+
+
+@dataclass(frozen=True)
+class Row:
+    """One item of a comparison's `methods`.
+
+    Attributes:
+        key: the name of the comparison.
+        corpora: those to train on.
+        root: the workspace, which may have the user's networks.
+    """
+
+    key: str
+    comparison: Comparison
+    chosen: ComparedMethod
+    corpora: list[str]
+    generated: Generated
+    root: Path
+
+    @property
+    def title(self) -> str:
+        """Its name in tables and figures."""
+        paper = table().methods.get(self.chosen.method)
+        title = paper.title if paper else self.chosen.method
+        if self.chosen.row != self.chosen.method:
+            title += f" ({self.chosen.row})"
+        return self.chosen.title or title
+
+    @cached_property
+    def needs(self) -> Needs:
+        """The stages, priors and initial checkpoint of the method at the comparison's size.
+
+        Raises:
+            VSRError: the method or its profile is unknown.
+        """
+        word, profile = self.chosen.method, self.chosen.profile
+        if word in table().methods and profile is None:
+            needs: Needs = getattr(table().methods[word], self.comparison.size)
+            return needs
+        profiles = self.generated.written.methods.get(word)
+        if profiles:
+            size = self.comparison.size
+            profile = profile or (size if size in profiles else next(iter(profiles)))
+            if profile not in profiles:
+                raise unknown(f"profile of {word}", profile, profiles)
+            network = profiles[profile].network
+            keeps = ["clip_length"] if network and network.takes == "window" else []
+            return Needs(stages=[Stage(method=word, profile=profile, keeps=keeps)])
+        own = [file.stem for file in (self.root / checkout.NETWORKS).glob("[!_]*.py")]
+        if word not in own and word in table().methods:
+            raise self._no_profile(word, str(profile))
+        if word not in own:
+            raise unknown("method", word, [*table().methods, *own])
+        self.generated.entries["methods", word, "compared"] = {}
+        return Needs(stages=[Stage(method=word, profile="compared")])
+
+    def _no_profile(self, word: str, profile: str) -> VSRError:
+        """The error for a `profile` beside the word of a paper, whose network has another name."""
+        needs: Needs = getattr(table().methods[word], self.comparison.size)
+        network = needs.stages[-1].method
+        advice = "remove `profile`"
+        found = self.generated.written.methods.get(network, {}).get(profile)
+        groups = found.training.groups if found and found.training else []
+        # Under the name of its network, a method gets neither priors nor pretrained parts.
+        if found and not needs.prior and not any(each.frozen or not each.rate for each in groups):
+            advice += f", or name its network, as in {{method: {network}, profile: {profile}}}"
+        return VSRError(f"{word} brings its own profile: {advice}.")
+
+    def profile(self, stage: Stage) -> Profile:
+        """The profile of a stage, without the row's `options`."""
+        return self.generated.profile(stage.method, stage.profile)
+
+    def profile_name(self, stage: Stage) -> str:
+        """The name of the profile that a stage trains. One with the row's `options` is added."""
+        profile = self.profile(stage)
+        if not self.chosen.options or not self._trains_its_network(stage):
+            return stage.profile
+        entry = profile.model_dump(mode="json", exclude_defaults=True)
+        entry["options"] = profile.options | self.chosen.options
+        name = f"{stage.profile}_{self.key}_{self.chosen.row}"
+        if name in self.generated.written.methods.get(stage.method, {}):
+            raise VSRError(
+                f"it generates the profile {stage.method}.{name}, and that name is taken: rename one."
+            )
+        self.generated.entries["methods", stage.method, name] = entry
+        return name
+
+    def priors(self, stage: Stage) -> str | list[str]:
+        """Add the priors of a stage, and return its `prior`."""
+        if not self._trains_its_network(stage):
+            return NO_PRIOR
+        names = self.needs.prior if self.chosen.prior is None else names_in(self.chosen.prior)
+        priors = [self.generated.prior(name, self.comparison.size) for name in names]
+        return priors if len(priors) > 1 else next(iter(priors), NO_PRIOR)
+
+    def _trains_its_network(self, stage: Stage) -> bool:
+        """Whether a stage trains the tested network, and not another that it will start from."""
+        return stage.method == self.needs.stages[-1].method

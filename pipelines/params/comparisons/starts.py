@@ -1,0 +1,94 @@
+"""Generates the initial checkpoints of one row of a comparison."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pipelines.params.comparisons import published
+from pipelines.params.comparisons.rows import Row
+from pipelines.params.comparisons.schema import PAPERS, SHIPPED
+from pipelines.params.comparisons.table import Stage, table
+from pipelines.params.methods import SCRATCH
+from pipelines.support.errors import VSRError
+
+
+def is_fine_tuned(row: Row) -> bool:
+    """Whether a row starts from its shipped weights."""
+    return row.needs.weights is not None and _asked(row) in (SHIPPED, row.needs.weights)
+
+
+def first(row: Row) -> str:
+    """Add the initial checkpoint of a row's first stage, and return its name.
+
+    Raises:
+        VSRError: the row cannot begin with what its `start` names.
+    """
+    needs = row.needs
+    if is_fine_tuned(row):
+        last = needs.stages[-1]
+        options = row.profile(last).options
+        entry = {"network": last.method, "options": options, "weights": needs.weights}
+        return _add(row, f"{row.chosen.method}_start", entry)
+    if _asked(row) not in (SHIPPED, SCRATCH):
+        return _named(row, _asked(row))
+    if needs.part:
+        return _part(row, needs.part)
+    if row.chosen.start == SHIPPED:
+        raise VSRError(f"{row.chosen.row} has no shipped weights: remove its `start`.")
+    return SCRATCH
+
+
+def later(row: Row, before: str, stage: Stage, learnt: list[str]) -> str:
+    """Add what a later stage starts from, given the stage `before`, and return its name."""
+    has_one_pair = len(row.corpora) == len(learnt) == 1
+    # Stored latents cannot be flipped, so on a common budget the stage samples them itself.
+    if stage.from_latents and has_one_pair and row.comparison.training == PAPERS:
+        entry = {"start": before, "corpus": row.corpora[0], "degradation": learnt[0]}
+        return row.generated.add("latents", f"{before}_latents", entry)
+    is_named = _asked(row) not in (SHIPPED, SCRATCH, *row.generated.written.joins)
+    if is_fine_tuned(row) or is_named:  # it may have modules that the stage before lacks
+        entry = {"first": first(row), "second": before}
+        return row.generated.add("joins", f"{before}_joined", entry)
+    return before
+
+
+def _asked(row: Row) -> str:
+    return row.chosen.start or row.comparison.start
+
+
+def _add(row: Row, name: str, entry: dict[str, Any]) -> str:
+    return row.generated.add("starts", f"{row.key}_{name}", {**entry, "corpus": row.corpora[0]})
+
+
+def _part(row: Row, part: str) -> str:
+    """Add a part that the method builds on, such as SPyNet, unless params.yaml has it."""
+    if part in row.generated.written.starts:
+        return part
+    entry = table().parts[part]
+    if "weights" in entry and _asked(row) == SCRATCH:
+        raise VSRError(
+            f"{row.chosen.row} builds on the pretrained part {part}, and so cannot begin "
+            "with random weights: remove `start`, or leave that method out."
+        )
+    return _add(row, part, entry)
+
+
+def _named(row: Row, name: str) -> str:
+    """The initial checkpoint for the name of a network of params.yaml, or of published weights."""
+    written = row.generated.written
+    networks = {*written.starts, *written.joins, *written.latents, *written.networks_tested}
+    # A comparison further down may generate the name, so it is looked up after the expansion.
+    if name in networks or name.startswith(tuple(f"{key}_" for key in written.comparisons)):
+        return name
+    for part, entry in table().parts.items():
+        if entry.get("weights") == name:
+            return _add(row, part, entry)
+    baseline = published.baseline(name)
+    if baseline is None or "weights" not in baseline:
+        raise VSRError(
+            f"{row.chosen.row}: its `start` {name!r} is unknown: choose {SCRATCH}, {SHIPPED}, an "
+            "entry of `starts` or `experiments`, or weights that `vsr weights` lists."
+        )
+    profile = row.generated.profile(baseline["method"], baseline["profile"])
+    options = baseline.get("options", profile.options)
+    return _add(row, name, {"network": baseline["method"], "options": options, "weights": name})

@@ -106,7 +106,8 @@ stages:
       desc: HR clips of the corpus ${key}
       cmd: python -m stages.ingest --corpus ${key}
       params:
-        - corpora.${key}
+        - ${item.params}:
+            - corpora.${key}
       deps:
         - ${item.source}
         - ${item.splits} # if any

@@ -425,7 +425,7 @@ def test_the_edits_of_the_guide_fit_the_schema(tmp_path: Path) -> None:
         # The guide shows the comparison two pages before its corpus.
         if any("footage:" in each.content for each in edits[: number + 1]):
             params.load(tmp_path / "params.yaml")
-    assert {"papers_mine", "ablation_plain_seed2"} <= params.load(
+    assert {"papers_mine", "ablation_no_skip_seed2"} <= params.load(
         tmp_path / "params.yaml"
     ).experiments.keys()
 

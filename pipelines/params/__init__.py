@@ -180,6 +180,11 @@ class Params(Strict):
         """The tested experiments that `comparisons` generate, each with its place in the table."""
         return self._expanded.compared
 
+    @property
+    def pretrainings(self) -> set[str]:
+        """The experiments that stand in for shipped weights, for rows with `start: pretrained`."""
+        return {place.pretrained for place in self.compared.values() if place.pretrained}
+
     @field_validator("methods", mode="before")
     @classmethod
     def _inherit(cls, methods: Any) -> Any:

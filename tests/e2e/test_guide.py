@@ -26,9 +26,9 @@ REPLACED = {
     "bicubic, lite_clean": "bicubic",
     "iterations: 150": "iterations: 4",
     "per_video: 3": "per_video: 1",
-    "seeds: [0, 1, 2]": "seeds: [0, 1], training: {iterations: 4}",
-    ", ablation_mine_seed2": "",
-    ", ablation_plain_seed2": "",
+    "    seeds: [0, 1, 2]": "    seeds: [0, 1]\n    training: {iterations: 4}",
+    "[basicvsr, seem, mine,": "[mine,",
+    "1.0e-3, 3.0e-3, 1.0e-2": "1.0e-3, 3.0e-3",
     "s3://bucket/vsr": "../bucket",
     "dvc gc": "dvc gc --force",  # it would ask
 }

@@ -76,6 +76,7 @@ INGEST = StageKind(
     arguments="--corpus ${key}",
     entries=_entries,
     params=(CORPUS,),
+    may_be_generated=True,
     inputs=(Input("${item.source}", role="footage"), _SPLITS),
     fingerprint="${item.code}",
     users_code=_users_code,

@@ -9,6 +9,7 @@ from typing import Any
 from pipelines.graph.kind import Entry, Input, Param, Read, Role, Splits, StageKind, Unit
 from pipelines.graph.kinds import guidance, held_out, shared
 from pipelines.graph.run import Run
+from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
 from pipelines.params import BaseTraining, Params
 from pipelines.params.methods import IN_STEP, SCRATCH
@@ -61,6 +62,14 @@ def _schedules(loaded: Params) -> dict[str, BaseTraining | None]:
     return {name: loaded.profile_of(name).training for name in loaded.experiments}
 
 
+def _needs(loaded: Params, stage: StageName) -> tuple[str, str]:
+    """Trying a user's network takes seconds, and another learning rate would show nothing new."""
+    for name, experiment in loaded.experiments.items():
+        if stage.key in (experiment.search or ()) and experiment.searched_keys == ["rate"]:
+            return "experiments", name
+    return "experiments", stage.key
+
+
 EXPERIMENT = Param("experiments.${key}", reduce=_seed)
 
 TRAIN = StageKind(
@@ -94,5 +103,5 @@ TRAIN = StageKind(
     role=Role.CREATES,
     is_result=True,
     schedules=_schedules,
-    needs=lambda loaded, stage: ("experiments", stage.key),
+    needs=_needs,
 )

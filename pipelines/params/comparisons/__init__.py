@@ -7,7 +7,8 @@
 - `expansion.py` makes the rows, the tests and the suite, and `published.py` the references.
 - `rows.py` finds the networks and priors of one row, and `starts.py` its initial checkpoints.
 - `trainings.py` makes the experiments of one network, and `pairs.py` decides what they train on.
-- `tuning.py` makes the short trainings of a row's search.
+- `tuning.py` makes the short trainings of a row's search, and `pretraining.py` those of
+  `start: pretrained`.
 - `claimed_rows.py` replaces the rows that a claim names by their experiments.
 - `generated.py` collects the new entries, and `expanded.py` merges them into the parsed params.
 """

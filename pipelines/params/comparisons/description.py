@@ -36,6 +36,8 @@ def _stage(loaded: Params, name: str) -> str:
 
 def _start(loaded: Params, name: str) -> str:
     """What an initial checkpoint is: published weights, a part that is trained first, or none."""
+    if name in loaded.experiments:
+        return _stage(loaded, name)
     start = loaded.starts.get(name)
     if start is None:
         return name

@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pipelines.params.comparisons import claimed_rows, pairs, published, tuning
+from pipelines.params.comparisons import claimed_rows, pairs, pretraining, published, tuning
 from pipelines.params.comparisons.generated import Generated
 from pipelines.params.comparisons.rows import Row
-from pipelines.params.comparisons.schema import Compared, Comparison
+from pipelines.params.comparisons.schema import PRETRAINED, Compared, Comparison
 from pipelines.params.comparisons.table import table
 from pipelines.params.comparisons.trainings import Trainings
 from pipelines.params.corpora import GIVEN, RENDERED
@@ -77,6 +77,7 @@ def _add_row(row: Row) -> list[str]:
     """Add the experiments of one row, and return the names of those that are tested."""
     comparison, generated = row.comparison, row.generated
     paper = table().methods.get(row.chosen.method)
+    before = pretraining.add(row) if row.chosen.start == PRETRAINED else []
     names = []
     for learnt, tested in pairs.networks_to_train(comparison, generated):
         generated.degradations += [each for each in learnt if each not in (GIVEN, RENDERED)]
@@ -88,9 +89,7 @@ def _add_row(row: Row) -> list[str]:
         for listed in comparison.seeds:
             name = f"{network}_seed{listed}" if listed else network  # a new seed renames nothing
             seed = comparison.seed_of(row.chosen, listed)
-            entries = trainings.add(name, seed)
-            for entry in entries.values() if points.values else ():
-                entry["search"] = points.values
+            entries = trainings.add(name, seed, points.values)
             if comparison.train == "each":  # else other suites may test it under more
                 entries[name]["tested_under"] = tested
             generated.compared[name] = Compared(
@@ -101,7 +100,8 @@ def _add_row(row: Row) -> list[str]:
                 seed=seed,
                 degradations=tuple(tested),
                 stages=tuple(entries),
-                preparing=tuple(points.experiments),
+                preparing=(*before, *points.experiments),
+                pretrained=before[-1] if before else None,
             )
             names.append(name)
     return names

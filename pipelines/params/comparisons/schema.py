@@ -19,6 +19,9 @@ PAPERS = "papers"
 SHIPPED = "shipped"
 """The `start` of a method that begins with the weights that come with it."""
 
+PRETRAINED = "pretrained"
+"""The `start` of a row that is first trained like the shipped weights."""
+
 VALIDATIONS = 8
 """How often a stage is validated by default. That is enough to tell whether it still improves."""
 
@@ -43,7 +46,8 @@ class ComparedMethod(Strict):
     then have other shapes, it is refused, unless it has another `start`."""
     start: Name | None = None
     """Its initial checkpoint, in place of the comparison's: `scratch`, `shipped`, an entry of
-    `starts`, an experiment, or the name of published weights."""
+    `starts`, an experiment, or the name of published weights. With `pretrained`, it first gets the
+    corpus, the search and the training that made the shipped weights."""
     profile: Name | None = None
     """For a method that is not one of the nine, the profile with its options, losses and learning
     rate. By default it is the one named like the size, or else the first."""
@@ -203,6 +207,7 @@ class Compared:
         degradations: those under which this experiment is tested.
         stages: the experiments that train its network one after the other. It is the last.
         preparing: the other experiments that it needs, such as the points of its search.
+        pretrained: the one of those that it starts from, if it has `start: pretrained`.
     """
 
     comparison: str
@@ -213,6 +218,7 @@ class Compared:
     degradations: tuple[str, ...]
     stages: tuple[str, ...]
     preparing: tuple[str, ...] = ()
+    pretrained: str | None = None
 
     @property
     def row(self) -> tuple[str, str]:

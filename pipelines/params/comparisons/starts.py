@@ -6,14 +6,23 @@ from typing import Any
 
 from pipelines.params.comparisons import published
 from pipelines.params.comparisons.rows import Row
-from pipelines.params.comparisons.schema import PAPERS, SHIPPED
+from pipelines.params.comparisons.schema import PAPERS, PRETRAINED, SHIPPED
 from pipelines.params.comparisons.table import Stage, table
 from pipelines.params.methods import SCRATCH
 from pipelines.support.errors import VSRError
 
 
 def is_fine_tuned(row: Row) -> bool:
-    """Whether a row starts from its shipped weights."""
+    """Whether a row starts from its shipped weights, or from some that it gets in the same way."""
+    return _asked(row) == PRETRAINED or _has_shipped_weights(row)
+
+
+def pretrained(row: Row) -> str:
+    """The name of the experiment that a row with `start: pretrained` starts from."""
+    return f"{row.key}_pretraining_{row.chosen.row}"
+
+
+def _has_shipped_weights(row: Row) -> bool:
     return row.needs.weights is not None and _asked(row) in (SHIPPED, row.needs.weights)
 
 
@@ -24,7 +33,9 @@ def first(row: Row) -> str:
         VSRError: the row cannot begin with what its `start` names.
     """
     needs = row.needs
-    if is_fine_tuned(row):
+    if _asked(row) == PRETRAINED:
+        return pretrained(row)
+    if _has_shipped_weights(row):
         last = needs.stages[-1]
         options = row.profile(last).options
         entry = {"network": last.method, "options": options, "weights": needs.weights}
@@ -34,7 +45,7 @@ def first(row: Row) -> str:
     if needs.part:
         return _part(row, needs.part)
     if row.chosen.start == SHIPPED:
-        raise VSRError(f"{row.chosen.row} has no shipped weights: remove its `start`.")
+        raise VSRError(f"{row.chosen.row} has no shipped weights: set its `start` to {PRETRAINED}.")
     return SCRATCH
 
 
@@ -86,8 +97,8 @@ def _named(row: Row, name: str) -> str:
     baseline = published.baseline(name)
     if baseline is None or "weights" not in baseline:
         raise VSRError(
-            f"{row.chosen.row}: its `start` {name!r} is unknown: choose {SCRATCH}, {SHIPPED}, an "
-            "entry of `starts` or `experiments`, or weights that `vsr weights` lists."
+            f"{row.chosen.row}: its `start` {name!r} is unknown: choose {SCRATCH}, {SHIPPED}, "
+            f"{PRETRAINED}, an entry of `starts` or `experiments`, or weights of `vsr weights`."
         )
     profile = row.generated.profile(baseline["method"], baseline["profile"])
     options = baseline.get("options", profile.options)

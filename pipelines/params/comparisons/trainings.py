@@ -39,12 +39,17 @@ class Trainings:
     learnt: list[str]
 
     def add(
-        self, name: str, seed: int, replaced: Mapping[str, Any] | None = None
+        self,
+        name: str,
+        seed: int,
+        search: Mapping[str, Any] | None = None,
+        replaced: Mapping[str, Any] | None = None,
     ) -> dict[str, dict[str, Any]]:
         """Add the experiments that train one network, and return their entries by name, in order.
 
-        The last is called `name`, and only it is tested. The keys `replaced` apply to all stages,
-        in place of those of the budget and the row. The caller may complete the entries.
+        The last is called `name`, and only it is tested. All stages get the winner of the
+        `search`, and the keys `replaced` in place of those of the budget and the row. The caller
+        may complete the entries.
 
         Raises:
             VSRError: the method is unknown, has more stages than steps, or does not fit the
@@ -68,6 +73,8 @@ class Trainings:
             }
             if names[index] != name:
                 entry["tested_under"] = []
+            if search:
+                entry["search"] = search
             profile = row.profile(stage)
             recipe = profile.training
             if row.comparison.training != PAPERS or recipe is None:
@@ -116,14 +123,15 @@ class Trainings:
         stage = self.row.needs.stages[index]
         profile = self.row.profile(stage)
         keys = self.budget
+        if starts.is_fine_tuned(self.row):
+            rate = profile.training.rate if profile.training else table().default_recipe["rate"]
+            keys.setdefault("rate", fine_tuning_rate(rate))
         if profile.training is None:
             keys = table().default_recipe | keys
             if "clip_length" in stage.keeps and profile.network:
                 keys["clip_length"] = profile.network.frames
         else:
             keys = {name: value for name, value in keys.items() if name not in stage.keeps}
-            if starts.is_fine_tuned(self.row):
-                keys.setdefault("rate", fine_tuning_rate(profile.training.rate))
         keys |= stage.training | self.row.chosen.training | dict(replaced)
         first, end = self._steps(keys["iterations"])[index]
         keys["iterations"] = end - first

@@ -9,9 +9,9 @@ from itertools import product
 from typing import Any
 
 from pipelines.params.comparisons.rows import Row
-from pipelines.params.comparisons.schema import PAPERS, STEPS
+from pipelines.params.comparisons.schema import PAPERS, PRETRAINED, STEPS
 from pipelines.params.comparisons.table import table
-from pipelines.params.comparisons.trainings import Trainings
+from pipelines.params.comparisons.trainings import Trainings, fine_tuning_rate
 from pipelines.params.references import MOST_READS
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
@@ -51,14 +51,20 @@ def grid(row: Row) -> dict[str, list[Any]]:
     comparison, stages = row.comparison, row.needs.stages
     if comparison.tune is False or comparison.training == PAPERS:
         return {}
-    asked = comparison.grid
-    has_recipe = any(row.profile(stage).training for stage in stages)
-    if not asked and not has_recipe:
-        asked = table().searches.get(comparison.size, {})
+    asked = comparison.grid or _default_grid(row)
     fixed = {*comparison.common_keys, *row.chosen.training}
     for stage in stages:
         fixed.update(stage.keeps, stage.training)
     return {key: values for key, values in asked.items() if key not in fixed}
+
+
+def _default_grid(row: Row) -> dict[str, list[Any]]:
+    """The search of a row for which nobody has chosen a learning rate."""
+    shipped = table().searches.get(row.comparison.size, {})
+    if row.chosen.start == PRETRAINED:
+        return shipped | {"rate": [fine_tuning_rate(rate) for rate in shipped["rate"]]}
+    has_recipe = any(row.profile(stage).training for stage in row.needs.stages)
+    return {} if has_recipe else shipped
 
 
 def add(trainings: Trainings, network: str) -> Points:
@@ -79,7 +85,8 @@ def add(trainings: Trainings, network: str) -> Points:
     for combination in combinations:
         values = dict(zip(tried, combination, strict=True))
         name = "_".join([network, *(f"{key}_{_as_name(values[key])}" for key in sorted(values))])
-        entries = trainings.add(name, seed, _OF_POINTS | values | {STEPS: _steps(trainings)})
+        replaced = _OF_POINTS | values | {STEPS: _steps(trainings)}
+        entries = trainings.add(name, seed, replaced=replaced)
         for stage, entry in zip(row.needs.stages, entries.values(), strict=True):
             entry |= {"tested_under": [], "point": True}
             keys, recipe = entry["training"], row.profile(stage).training

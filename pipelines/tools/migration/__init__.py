@@ -2,7 +2,7 @@
 
 | file | what it does |
 |---|---|
-| `plan.py` | computes the new files, with `params1.py`, `params2.py`, `recorded.py` and `own_imports.py` |
+| `plan.py` | computes the new files, with `params1.py`, `params2.py`, `former_defaults.py`, `recorded.py` and `own_imports.py` |
 | `journal.py` | backs up the old files, writes the new, and puts the old back after a failure |
 | `lock_update.py` | converts dvc.lock, with `lock1.py` to `lock3.py`, `stage_names.py`, `tool_checksums.py` and `corpus_records.py` |
 | `corrections.py` | outdates the results that an earlier release got wrong, which `wrong_clips.py`, `wrong_trainings.py`, `wrong_results.py` and `unfair_results.py` recognise |

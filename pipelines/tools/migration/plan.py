@@ -5,7 +5,7 @@ The changes are:
 - In `dvc.lock`, outputs count as made by the new code, under the stages' present names. A stage that
   was outdated by its params or data stays outdated.
 - `params.yaml` gets the new keys and keeps your comments. If `git pull` replaced it, the trainings
-  and tests in `dvc.lock` are added back.
+  and tests in `dvc.lock` are added back. A comparison gets the defaults that it was trained with.
 - `recipes/` gains the shipped entries that it lacks; your values win.
 - `dvc.yaml` is replaced, keeping the stages, variables and plots that you added.
 - `cells.json` is written anew. Its `targets` keep the finished cells and splits that `params.yaml`
@@ -47,6 +47,7 @@ from pipelines.runtime.dvc.lockfile import GRAPH
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.tools.migration import (
+    former_defaults,
     lock1,
     lock2,
     own_imports,
@@ -104,7 +105,7 @@ def make(root: Path) -> Plan | None:
     v2_entries = releases.of_version(entries, 2)
     if "version" in tree and not v1_entries and not v2_entries:
         params.load(root / PARAMS)
-        return _additions(root, len(lock2.of_released_code(entries)))
+        return _additions(root, len(lock2.of_released_code(entries)), releases.of_lock(entries))
     shipped = templates.files(root)
     changes = []
     old_tree = tree
@@ -166,10 +167,10 @@ def make(root: Path) -> Plan | None:
     return Plan(files, moves, kept, edited, changes)
 
 
-def _additions(root: Path, released: int) -> Plan | None:
+def _additions(root: Path, released: int, release: str | None) -> Plan | None:
     """The plan for a workspace whose params.yaml is current: add the newer stages and recipes.
 
-    `released` is the number of entries of earlier releases in dvc.lock.
+    `released` is the number of entries of earlier releases in dvc.lock, which `release` wrote.
     """
     shipped = templates.files(root)
     texts = {
@@ -187,6 +188,9 @@ def _additions(root: Path, released: int) -> Plan | None:
     files = _differing(root, texts)
     changes = [f"{file}: gets what is new" for file in files]
     corrected, lines = unread_priors.remove(root, texts | {PARAMS: _text(root / PARAMS)})
+    if released:
+        corrected, pinned = former_defaults.pin(root, texts | {PARAMS: corrected}, release)
+        lines += pinned
     if lines:
         files[str(PARAMS)] = corrected
         changes += lines

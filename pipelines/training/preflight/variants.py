@@ -38,6 +38,6 @@ def check(loaded: Params) -> None:
             if tensor not in fitting and module_of(tensor, variant) in copied:
                 raise VSRError(
                     f"params.yaml: {place_of(loaded, name)}: its `options` change {tensor}, so the "
-                    f"weights {start.weights} do not fit: give it `start: scratch`, and for equal "
-                    "terms the row that it is compared with too."
+                    f"weights {start.weights} do not fit: give it `start: pretrained`, or train it "
+                    "and its rivals with `start: scratch`."
                 )

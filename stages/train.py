@@ -99,7 +99,7 @@ def _finished_search(job: Job, name: str) -> Search:
             f"params.yaml: {place_of(job.loaded, name)}: all {len(points)} points of its search "
             "diverged: list lower values of `rate` under `tune`."
         )
-    log.info("%s: %s", name, search.describe(searched))
+    print(search.describe(searched))
     return searched
 
 
@@ -108,12 +108,12 @@ def _try_point(
 ) -> None:
     """Train a point of a search by calling `fit`. If it diverges, that is its result."""
     if setup.start and search.has_diverged(saved_network.read(setup.start)):
-        log.info("%s: its stage before this one has diverged", setup.name)
+        print("the stage before this one has diverged")
     else:
         try:
             return fit(is_point=True)
         except Diverged as error:
-            log.info("%s: %s", setup.name, error)
+            print(error)
     record = {**record, "run_key": stage.run_key}
     record = placement.on_worker(partial(setup.save_diverged, training, record))
     run = tracked.training(record, stage.inputs, setup.loaded)

@@ -77,7 +77,7 @@ class Run:
     @cached_property
     def points(self) -> dict[str, Mapping[str, Any]]:
         """The keys of a recipe that each point of its search tries, by the point's folder."""
-        points = {}
+        points: dict[str, Mapping[str, Any]] = {}
         for key, value in self.values_of("params.yaml").items():
             if key.startswith("experiments.") and isinstance(value, Mapping):
                 points |= value.get("search") or {}

@@ -37,6 +37,13 @@ IN_STEP = "in_step"
 SCRATCH = "scratch"
 """The `start` of experiments that begin with random weights."""
 
+MOST_STORES = 20
+"""The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
+MOST_HELD_OUT = 5
+"""The most further corpora that a training depends on one by one, to leave out their clips."""
+MOST_READS = MOST_STORES + MOST_HELD_OUT
+"""The most inputs of a training beside its first HR clips, with its initial checkpoint and points."""
+
 
 class Tiles(Strict):
     """Restores a clip in overlapping tiles, as VRT's authors do.

@@ -15,20 +15,20 @@ from pipelines.params.comparisons.schema import Compared
 from pipelines.params.comparisons.table import table
 from pipelines.params.corpora import GIVEN, RENDERED, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Choice, Step, scale_range
-from pipelines.params.methods import IN_STEP, SCRATCH, Profile
+from pipelines.params.methods import (
+    IN_STEP,
+    MOST_HELD_OUT,
+    MOST_READS,
+    MOST_STORES,
+    SCRATCH,
+    Profile,
+)
 from pipelines.params.priors import NO_PRIOR, FlowModel, FramesPrior, MaskModel
 from pipelines.params.side import GivenPrior
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.params import Baseline, Experiment, Params, Test
-
-MOST_STORES = 20
-"""The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
-MOST_HELD_OUT = 5
-"""The most further corpora that a training depends on one by one, to leave out their clips."""
-MOST_READS = MOST_STORES + MOST_HELD_OUT
-"""The most inputs of a training beside its first HR clips, with its initial checkpoint and points."""
 
 _OF_METHOD = re.compile(r"(params\.yaml: comparisons\.\w+: )(\w+)(: .*)", re.DOTALL)
 """A message that begins with the `place_of` a comparison's method."""

@@ -34,9 +34,8 @@ def write(project, rates, test_clips=1, methods=("mine",)):
 def test_a_search_chooses_on_validation_clips_and_is_repeated_only_where_it_is_new(tmp_path):
     project = workspace(tmp_path / "study", {"networks/mine.py": MINE})
 
-    def repro(*options, status=0):
-        command = "dvc", "repro", *options, "train@papers_mine"
-        return project.run(*command, status=status, VSR_IN_PROCESS="1")
+    def repro():
+        return project.run("dvc", "repro", "train@papers_mine", VSR_IN_PROCESS="1")
 
     def record(name="papers_mine"):
         return saved_network.read(project.root / "data/trained" / name)
@@ -73,6 +72,3 @@ def test_a_search_chooses_on_validation_clips_and_is_repeated_only_where_it_is_n
     # Reuse would hide it if the further test clip counted, so the point is trained again.
     project.run("dvc", "repro", "-f", "-s", "train@papers_mine_rate_0p001", VSR_IN_PROCESS="1")
     assert record("papers_mine_rate_0p001")["validation_psnr"] == point["validation_psnr"]
-
-    write(project, [DIVERGING, 10 * DIVERGING], test_clips=2)
-    assert "comparisons.papers: mine: all 2 points of its search diverged" in repro(status=255)

@@ -8,7 +8,7 @@ from pipelines.graph.kind import Input, Read
 from pipelines.graph.kinds import guidance
 from pipelines.graph.study import Study
 from pipelines.params import overlaps
-from pipelines.params.references import MOST_HELD_OUT as MOST
+from pipelines.params.methods import MOST_HELD_OUT as MOST
 from pipelines.support import layout
 
 _OF_ONE = Input(

@@ -12,8 +12,7 @@ from pipelines.graph.run import Run
 from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
 from pipelines.params import BaseTraining, Params
-from pipelines.params.methods import IN_STEP, SCRATCH
-from pipelines.params.references import MOST_READS
+from pipelines.params.methods import IN_STEP, MOST_READS, SCRATCH
 from pipelines.support import layout
 
 

@@ -12,7 +12,7 @@ from pipelines.params.comparisons.rows import Row
 from pipelines.params.comparisons.schema import PAPERS, PRETRAINED, STEPS
 from pipelines.params.comparisons.table import table
 from pipelines.params.comparisons.trainings import Trainings, fine_tuning_rate
-from pipelines.params.references import MOST_READS
+from pipelines.params.methods import MOST_READS
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 

@@ -2,6 +2,7 @@
 
 import json
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -16,9 +17,10 @@ from pipelines.params import controls, searches
 from pipelines.params.cells import select
 from pipelines.params.comparisons.table import table
 from pipelines.report.analysis.lineup import Lineup
-from pipelines.support.errors import VSRError
+from pipelines.support.errors import Diverged, VSRError
 from pipelines.training import search
 from pipelines.training.preflight import variants
+from stages import train
 from tests.support import choices
 from tests.support.comparisons import NINE, study
 
@@ -134,6 +136,15 @@ def test_a_winner_is_at_the_edge_if_no_value_lies_beyond_it(psnrs, rate, at_edge
         points.append({"values": {"rate": value, "recompute": True}, "psnr": psnr})
     found = search.conclude(points, steps=5)
     assert (found["chosen"]["rate"], found["at_edge"]) == (rate, at_edge)
+
+
+def test_a_row_fails_if_all_of_its_points_have_diverged(tmp_path):
+    made = load(tmp_path, tune=RATES)
+    for point in made.experiments["papers_mine"].search:
+        (folder := tmp_path / "data/trained" / point).mkdir(parents=True)
+        (folder / "model.json").write_text(json.dumps({"failures": [search.DIVERGED]}))
+    with pytest.raises(Diverged, match="comparisons.papers: mine: all 2 points .* diverged"):
+        train._finished_search(SimpleNamespace(loaded=made, root=tmp_path), "papers_mine")
 
 
 def test_a_claim_finds_the_seeds_of_a_variant(tmp_path):

@@ -106,7 +106,8 @@ stages:
       desc: HR clips of the corpus ${key}
       cmd: python -m stages.ingest --corpus ${key}
       params:
-        - corpora.${key}
+        - ${item.params}:
+            - corpora.${key}
       deps:
         - ${item.source}
         - ${item.splits} # if any
@@ -276,7 +277,7 @@ stages:
             - ${item.recipe}
       deps:
         - data/hr/${item.corpus}
-        - ${item.reads[0]} # its LR clips, priors, initial checkpoint and further corpora, if any
+        - ${item.reads[0]} # its LR clips, priors, initial checkpoint, points and further corpora, if any
         - ${item.reads[1]}
         - ${item.reads[2]}
         - ${item.reads[3]}

@@ -180,6 +180,11 @@ class Params(Strict):
         """The tested experiments that `comparisons` generate, each with its place in the table."""
         return self._expanded.compared
 
+    @property
+    def pretrainings(self) -> set[str]:
+        """The experiments that stand in for shipped weights, for rows with `start: pretrained`."""
+        return {place.pretrained for place in self.compared.values() if place.pretrained}
+
     @field_validator("methods", mode="before")
     @classmethod
     def _inherit(cls, methods: Any) -> Any:
@@ -241,7 +246,7 @@ class Params(Strict):
     def profile_name(self, method: str) -> str:
         """A name that only `profile_of(method)` has among the profiles of its network."""
         chosen = self.experiments.get(method) or self.baselines[method]
-        is_overridden = isinstance(chosen, Experiment) and chosen.overrides
+        is_overridden = isinstance(chosen, Experiment) and chosen.has_own_recipe
         return f"{chosen.profile}@{method}" if is_overridden else chosen.profile
 
     @property

@@ -9,7 +9,7 @@ Without validation clips it is judged on test clips, and the warning then gives 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from pipelines import params
 from pipelines.params import BaseTraining, Training
@@ -36,6 +36,8 @@ class Evidence(TypedDict):
     """The same for the weights without their moving average; empty if that cannot lag."""
     unmoved: list[str]
     """The learners whose learning rate never changed, although their schedule should change it."""
+    kept: NotRequired[Metrics]
+    """What is measured only of the weights that are saved: their gain from neighbouring frames."""
 
 
 @dataclass(frozen=True)
@@ -71,6 +73,11 @@ def margins(recipe: BaseTraining) -> Margins:
     if has_own or not compares_result or recipe.meta or recipe.validated_metric:
         return _UNKNOWN_AIM
     return _PIXELS
+
+
+def aims_at_psnr(recipe: Training) -> bool:
+    """Whether a recipe's PSNR should rise: it is neither perceptual nor selects by another metric."""
+    return margins(recipe) != _PERCEPTION and not recipe.validated_metric
 
 
 def average_may_lag(recipe: BaseTraining, steps: int) -> bool:

@@ -33,6 +33,7 @@ from pipelines.training.state import State
 from pipelines.training.steps.log import StepLog
 from pipelines.training.steps.updates import Updates
 from pipelines.training.task_protocol import Task
+from pipelines.training.validation.neighbours import Neighbours, Score
 from pipelines.training.variables import OwnVariables
 
 _VALIDATION_TIMEOUT = timedelta(days=7)
@@ -79,7 +80,9 @@ def fit(
             validation or checkpoint. `seconds` is then the mean time of these steps, and
             `gpu_memory` the peak memory of the tensors, in GB.
         on_validate: called on rank 0 before the first step and every `schedule.validate_every`
-            steps. Pass it on all ranks or on none, because they share the work.
+            steps. Pass it on all ranks or on none, because they share the work. The first
+            call also has the gain from neighbouring frames. That of the kept weights is in the
+            final state's `evidence`.
         on_checkpoint: called on every rank at the same steps as `on_validate`, except before the
             first. The state holds references to live tensors: write it before returning.
         checkpoint_at: a Unix time, the same on all ranks. An extra checkpoint is made after the
@@ -123,10 +126,14 @@ def fit(
         hosts = all_ranks
 
     validates = on_validate is not None or recipe is not None
+    neighbours = Neighbours.of(task) if on_validate is not None else None
+
+    def on_all_views(score: Score, network: nn.Module = task.learners[0].final) -> list[object]:
+        with variables.validating(task.learners[0]):
+            return _validate(task, score, network, rank, world, device, hosts)
 
     def summary(step: int, network: nn.Module = task.learners[0].final) -> tuple[Metrics, Images]:
-        with variables.validating(task.learners[0]):
-            results = _validate(task, network, rank, world, device, hosts)
+        results = on_all_views(task.validate, network)
         # The other ranks need the summary only to select weights and stop as rank 0 does.
         return task.summary(results, step) if rank == 0 or recipe else ({}, {})
 
@@ -138,6 +145,8 @@ def fit(
         metrics, images = summary(step)
         if "psnr" in metrics:
             selection.add(step, metrics)
+        if neighbours and step == 0:
+            metrics |= neighbours.measure(on_all_views)
         if on_validate is not None and rank == 0:
             on_validate(step, metrics, images)
         return metrics
@@ -147,10 +156,14 @@ def fit(
         unaveraged: Metrics = {}
         if validates and failures.average_may_lag(schedule, steps):
             unaveraged = summary(steps, task.learners[0].network)[0]
+        kept: Metrics = {}
+        if neighbours:
+            with selection.holding_kept():
+                kept = neighbours.measure(on_all_views)
         # A schedule cannot move within one step, and may not have been due before an early stop.
         judged = task.learners if 1 < steps == schedule.iterations else []
         unmoved = [learner.name for learner in judged if learner.rate_stood_still]
-        return {"last": last, "unaveraged": unaveraged, "unmoved": unmoved}
+        return {"last": last, "unaveraged": unaveraged, "unmoved": unmoved, "kept": kept}
 
     state = resume
     saved = time.time()
@@ -229,17 +242,18 @@ def _seed(seed: int, device: torch.device) -> None:
 @torch.no_grad()
 def _validate(
     task: Task,
+    score: Score,
     network: nn.Module,
     rank: int,
     world: int,
     device: torch.device,
     group: distributed.ProcessGroup | None,
 ) -> list[object]:
-    """Validate on all views, divided among the ranks; return all results in the views' order."""
+    """Score a network on all views, divided among the ranks; return all results in the views' order."""
     if world > 1:  # each rank has its own statistics, and those of rank 0 are saved
         ranks.broadcast(ranks.saved_buffers(network))
     network = task.learners[0].to_validate(network)
-    results = [task.validate(network, view, device) for view in task.views[rank::world]]
+    results = [score(network, view, device) for view in task.views[rank::world]]
     if group is None:
         return results
     # Ranks wait here for the slowest one. The group has its own timeout, so that all other

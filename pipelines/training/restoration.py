@@ -67,8 +67,9 @@ class Restoration:
         self.network, self.training, self.source = network, training, source
         self.step = 0
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
-        self._validated = _validated_source(network, training, source)
-        self.views, short_clip_notes = _long_enough(network, training, self._validated)
+        self.learns_to_upscale = _learns_to_upscale(network, training)
+        self.validated = _validated_source(source, self.learns_to_upscale)
+        self.views, short_clip_notes = _long_enough(network, training, self.validated)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
         self.notes += groups.unmatched(network, training)
         self.processes = getattr(source, "processes", None)
@@ -202,26 +203,29 @@ class Restoration:
         Every network is compared on all frames of the crop, so that trainings with the same
         `validate_on` have comparable scores.
         """
-        clip = self._validated.middle(view, device)
-        if self.captions:
-            self.captions.tell_clip(network, view.clip.name)
+        clip = self.validated.middle(view, device)
         lr, hr = clip["lr"], clip["hr"]
-        # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not
-        # fit.
-        dtype = AUTOCAST.get(self.training.precision) if self.network.frozen else None
-        with torch.autocast(device.type, dtype) if dtype else nullcontext():
-            restored = self.restored(
-                network,
-                lr.clone(),
-                {name: clip[name] for name in self.network.priors},
-                **self._size(hr),
-            )
-        restored = restored.float() if dtype else restored
-        restored = restored[:: self.network.time_scale // self._validated.time_scale]
-        shown = _cross_faded(lr, self._validated.time_scale)
+        restored = self.restore_view(network, view, clip)
+        restored = restored[:: self.network.time_scale // self.validated.time_scale]
+        shown = _cross_faded(lr, self.validated.time_scale)
         name = view.clip.name
         score = partial(self.by_metric.score, name, device=device) if self.by_metric else None
         return view.scale, validation.compare(name, shown, restored, hr, view.shown, score)
+
+    def restore_view(
+        self, network: nn.Module, view: View, clip: Batch, only: int | None = None
+    ) -> Tensor:
+        """Restore the crop `clip` of a view, in float32; see `restored` for `only` and the result."""
+        if self.captions:
+            self.captions.tell_clip(network, view.clip.name)
+        lr = clip["lr"].clone()
+        priors = {name: clip[name] for name in self.network.priors}
+        # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not
+        # fit.
+        dtype = AUTOCAST.get(self.training.precision) if self.network.frozen else None
+        with torch.autocast(lr.device.type, dtype) if dtype else nullcontext():
+            restored = self.restored(network, lr, priors, only, **self._size(clip["hr"]))
+        return restored.float() if dtype else restored
 
     def summary(
         self, found: list[tuple[float, validation.Compared]], step: int
@@ -265,7 +269,12 @@ class Restoration:
         return metrics, validation.images(largest, step)
 
     def restored(
-        self, network: nn.Module, lr: Tensor, priors: Mapping[str, Tensor], **size: Any
+        self,
+        network: nn.Module,
+        lr: Tensor,
+        priors: Mapping[str, Tensor],
+        only: int | None = None,
+        **size: Any,
     ) -> Tensor:
         """Restore a clip (T, 3, h, w) as in training, mirrored in time if the recipe says so.
 
@@ -273,10 +282,11 @@ class Restoration:
 
         Args:
             priors: (T, C, h, w) each, by name.
+            only: the index of the one LR frame to restore; by default all.
             size: the keyword `size` of networks for any scale.
 
         Returns:
-            (`network.output_frames(T)`, 3, H, W).
+            (`network.output_frames(T)`, 3, H, W), or (1, 3, H, W) with `only`.
         """
         count, window = len(lr), self.network.window
         clip, of_clip = lr[None], {name: prior[None] for name, prior in priors.items()}
@@ -285,16 +295,18 @@ class Restoration:
             clip = clip[:, order]
             of_clip = {name: repeated(name, prior, order) for name, prior in of_clip.items()}
         if window is not None:
-            windows = (window_of(clip, of_clip, t, window) for t in range(count))
+            centres = range(count) if only is None else [only]
+            windows = (window_of(clip, of_clip, t, window) for t in centres)
             return torch.cat([network(frames, **given, **size) for frames, given in windows])
         inputs = {"lr": clip, **of_clip}
         if self.training.mirror:
             inputs = mirrored(inputs)
         output = network(inputs.pop("lr"), **inputs, **size)[0]
         frames = self.network.output_frames(count)
-        if not self.training.mirror:
-            return output[:frames]
-        return (output[:frames] + output[-frames:].flip(0)) / 2
+        restored = output[:frames]
+        if self.training.mirror:
+            restored = (restored + output[-frames:].flip(0)) / 2
+        return restored if only is None else restored[only * self.network.time_scale][None]
 
     def _target(self, clip: Tensor) -> Tensor:
         """Return the target frames of HR clips (N, T, ...): all, or a window's middle (N, ...)."""
@@ -376,14 +388,17 @@ def _check_source(network: Network, source: Source) -> None:
         )
 
 
-def _validated_source(network: Network, training: Training, source: Source) -> Source:
+def _learns_to_upscale(network: Network, training: Training) -> bool:
+    of_result = any(getattr(loss, "of", None) in (None, RESTORED) for loss in training.losses)
+    return of_result and (network.any_scale or network.scale != 1)
+
+
+def _validated_source(source: Source, learns_to_upscale: bool) -> Source:
     """Return the source of the clips to validate on.
 
     A network that is trained with `drop_frames` gets all frames, as the other networks and its
     tests do. That would show nothing if it learns only to interpolate, so then it does not.
     """
-    of_result = any(getattr(loss, "of", None) in (None, RESTORED) for loss in training.losses)
-    learns_to_upscale = of_result and (network.any_scale or network.scale != 1)
     return source.whole if isinstance(source, DroppedFrames) and learns_to_upscale else source
 
 

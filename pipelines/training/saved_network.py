@@ -81,6 +81,24 @@ class Search(TypedDict):
     at_edge: list[str]
 
 
+class History(TypedDict):
+    """The PSNR on Y of the validation clips during a training, in dB, after each of the `steps`.
+
+    A training that keeps its last weights and has no `patience` stores only its first and its last
+    validation. `bicubic` is the PSNR of bicubic upscaling on the same frames. `aims_at_psnr` is false
+    if the recipe gives up PSNR on purpose, as one with a perceptual loss does.
+
+    `halfway` is the step by which the training had spent half of its summed learning rate. Under a
+    cosine, that is after about a quarter of the steps.
+    """
+
+    steps: list[int]
+    psnr: list[float]
+    bicubic: float
+    halfway: int
+    aims_at_psnr: bool
+
+
 class Record(TypedDict, total=False):
     """The model card of a network, as stored in `model.json`.
 
@@ -114,6 +132,12 @@ class Record(TypedDict, total=False):
     """The ways in which the training has failed, if any; see `failures.py`. `notes` has them too."""
     validation_psnr: float
     """The PSNR on Y of the saved weights, in dB, if the training had validation clips."""
+    history: History
+    neighbours_gain: float
+    """The dB that the saved weights gain from neighbouring frames, see `validation/neighbours.py`.
+
+    Like `history`, it is measured on validation clips, and is absent without them.
+    """
     search: Search
     adaptation: dict[str, Any]
     """`params.Adaptation`, if the network adapts to every clip before restoring it."""

@@ -5,6 +5,9 @@ import numpy as np
 COLLAPSE = 1.0
 """A validation PSNR more than this many dB below its best value is reported as a collapse."""
 
+NEIGHBOURS_GAIN = "neighbours_gain"
+"""The validation metric of what a network gains from neighbouring frames, in dB."""
+
 Metrics = dict[str, float]
 Images = dict[str, np.ndarray]
 """Images to log by name, (H, W, 3) uint8 RGB."""

@@ -7,6 +7,8 @@ scheduler runs in `own_schedule.py`.
 from __future__ import annotations
 
 import math
+from bisect import bisect_left
+from itertools import accumulate
 
 from pipelines.params import BaseTraining, Learning, Training
 
@@ -37,6 +39,17 @@ def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) ->
             return warm * (final + period.weight * (unweighted - final))
         begin += period.iterations
     return warm * cosine(step, iterations, highest, final)
+
+
+def halfway(learning: Learning, iterations: int, steps: int) -> int:
+    """Return how many of the first `steps` steps have half of their summed learning rate.
+
+    A user's scheduler is not run again for this, and counts as a constant rate.
+    """
+    if learning.schedule not in (None, "constant"):
+        return -(-steps // 2)
+    sums = list(accumulate(rate(learning, iterations, step) for step in range(steps)))
+    return bisect_left(sums, sums[-1] / 2) + 1
 
 
 def learnings_of(schedule: BaseTraining) -> list[Learning]:

@@ -5,7 +5,8 @@ Source of the blends: Wortsman et al., "Robust Fine-Tuning of Zero-Shot Models",
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any, NotRequired, TypedDict
 
 import torch
@@ -107,11 +108,9 @@ class Selection:
             step = self._best_trained_step()
             psnrs = {0.0: self._psnrs[0], 1.0: self._psnrs[step]}
             values = {0.0: self._values[0], 1.0: self._values[step]}
-            current = _copy(self._network)
             for share in BLENDS:
-                self._network.load_state_dict(mix(self._initial, self._best, share))
-                psnrs[share], values[share] = self._read(validate())
-            self._network.load_state_dict(current)
+                with self._holding(mix(self._initial, self._best, share)):
+                    psnrs[share], values[share] = self._read(validate())
             blend = self._best_of(values)
             psnr, value = psnrs[blend], values[blend]
             self._best = mix(self._initial, self._best, blend)
@@ -131,6 +130,19 @@ class Selection:
                 kept=value,
                 initial=self._values[0],
             )
+
+    def holding_kept(self) -> AbstractContextManager[None]:
+        """After `finish`, return a context in which the network has the weights that are kept."""
+        if self._outcome is None or self._best is None:
+            return nullcontext()
+        return self._holding(self._best)
+
+    @contextmanager
+    def _holding(self, weights: Weights) -> Iterator[None]:
+        current = _copy(self._network)
+        self._network.load_state_dict(weights)
+        yield
+        self._network.load_state_dict(current)
 
     def state(self) -> dict[str, Any]:
         """Return the state to save in a checkpoint.

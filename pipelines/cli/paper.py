@@ -37,10 +37,11 @@ def viewers(
 def write_figure(
     suite: str, pair: str | None, clip: str | None, frame: int | None, box: str | None
 ) -> None:
-    """Write a suite's figures into `figures/`: its strip of crops, and its curves if it has any."""
+    """Write a suite's figures into `figures/`: its strip of crops, and the curves that it has."""
     from pipelines import params
     from pipelines.report.analysis import restored, tables
-    from pipelines.report.render import charts, robustness, strip
+    from pipelines.report.analysis.lineup import Lineup
+    from pipelines.report.render import charts, learning_curves, robustness, strip
     from pipelines.runtime.reuse import freshness
 
     if box is not None and not re.fullmatch(r"\d+(, ?\d+){3}", box):
@@ -60,6 +61,13 @@ def write_figure(
     files = {f"{suite}.{suffix}": data for suffix, data in by_suffix.items()}
     for curves in robustness.of_suite(loaded, suite, results):
         files[f"{suite}-{charts.file_name(curves.corpus, curves.shows)}.pdf"] = curves.pdf()
+    own = [
+        cell for cell in results if cell.applicable and cell.method in loaded.suites[suite].methods
+    ]
+    trainings, _ = learning_curves.read(loaded, own)
+    styles = charts.series_of(loaded, own)
+    for drawn in learning_curves.of_results(Lineup(loaded), own, trainings, styles):
+        files[f"{suite}-{charts.file_name(drawn.trained_on, drawn.shows)}.pdf"] = drawn.pdf()
     written = _save_figures(root, files)
     print(f"{pair}, {caption}", *map(os.path.relpath, written), sep="\n")
 

@@ -37,7 +37,7 @@ def report(
         typer.Option(
             metavar="SUITE",
             help="Only write this suite's figures to figures/: a strip of crops, and its curves "
-            "against CRF or blur.",
+            "against steps, time, CRF or blur.",
         ),
     ] = None,
     pair: Annotated[

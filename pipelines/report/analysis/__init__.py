@@ -8,6 +8,7 @@ from `same_frames.current`, which leaves out outdated results and means over unl
 - `statistics.py`: paired differences with their intervals, over clips and seeds.
 - `lineup.py`: the rows of all tables, with their seeds, and which of them are only references.
 - `budgets.py`, `alike.py`, `trainings.py`: whether rows were trained alike, and the table that says how.
+- `records.py`: what the trainings have recorded. `progress.py`: whether they sufficed.
 - `marks.py`: the marks of each result, for charts, DVC's metrics and `vsr.results`.
 - `answer.py`: the best and the recommended method on each pair; `footage_ranking.py` for a user's clips.
 - `summary.py`: the table of gains that opens the report, with advice on each pair.

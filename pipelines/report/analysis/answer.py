@@ -18,7 +18,7 @@ from pipelines.evaluation.results import (
 )
 from pipelines.evaluation.versions import OTHER_VERSION
 from pipelines.params import Params
-from pipelines.report.analysis import facts, gains, lineup, tables, titles
+from pipelines.report.analysis import facts, gains, lineup, progress, statistics, tables, titles
 from pipelines.report.analysis.lineup import Entrant, Lineup, Outcome
 from pipelines.report.analysis.statistics import FEWEST, MOST, Difference, Spread, clips_to_decide
 from pipelines.report.analysis.tables import Heading, Pair
@@ -106,7 +106,8 @@ class Answer:
     `reference` is the method over which gains are given, usually bicubic. `margin` is how much
     worse than the best a faster method may score and still be recommended, in the metric's unit. If
     it is None, the best method is always recommended. `apart` has the references, best first, which
-    are shown but not ranked; see `Lineup.references`.
+    are shown but not ranked; see `Lineup.references`. `stability` is the sentence of
+    `progress.stability`. The verdicts of all differences allow for the number of ranked methods.
     """
 
     pair: Pair
@@ -115,6 +116,7 @@ class Answer:
     ranked: tuple[Contender, ...]
     margin: float | None = None
     apart: tuple[Contender, ...] = ()
+    stability: str = ""
 
     @property
     def shown(self) -> tuple[Contender, ...]:
@@ -153,9 +155,64 @@ class Answer:
         seeds = "2 seeds of each method" if self.lacks_seeds else ""
         return " and ".join(filter(None, (self.too_few_clips, seeds)))
 
-    def remarks(self) -> list[str]:
-        """Sentences that qualify the best method: unequal budgets, and a better reference."""
+    def outlook(self) -> str:
+        """Sentences on how many videos or seeds would make the best method's leads significant.
+
+        They give the size that would tell it from the first of its rivals, and from all. There are
+        none if the leads are significant, or if a single video gives no deviation to estimate from.
+        """
+        names = _names(self.ranked)
+        sizes, too_close = {}, []
+        for rival in self.ranked[1:]:
+            gap = rival.behind
+            if gap and rival.is_near_best and gap.videos > 1:
+                size = statistics.size_to_tell(gap)
+                if size and abs(gap.mean) >= self.metric.resolution:
+                    sizes[names[rival.method]] = size
+                else:
+                    too_close.append(names[rival.method])
         sentences = []
+        if sizes and (for_all := self._larger_study(list(sizes.values()))):
+            easiest = min(sizes, key=sizes.__getitem__)
+            for_easiest = self._larger_study([sizes[easiest]])
+            whom = natural_list(list(sizes)) if too_close or len(sizes) == 1 else "all others"
+            text = f"A significant lead over {whom} would take about {for_all}"
+            if for_easiest and for_easiest != for_all:
+                text += f", and over {easiest} about {for_easiest}"
+            # One seed gives no deviation from which their number could be estimated.
+            sentences.append(text + ", with several seeds" * self.lacks_seeds + ".")
+        if too_close:
+            sentences.append(
+                f"It is too close to {natural_list(too_close)} for a larger study to tell."
+            )
+        return " ".join(sentences)
+
+    def _larger_study(self, sizes: Sequence[tuple[int, int]]) -> str:
+        """What must grow to reach all these (videos, seeds), such as "12 test clips and 5 seeds"."""
+        gap = next(rival.behind for rival in self.ranked if rival.behind)
+        videos, seeds = map(max, zip(*sizes, strict=True))
+        needed = [f"{videos:,} test {gap.sample}s"] if videos > gap.videos else []
+        if seeds:
+            needed.append(f"{seeds} seeds")
+        return " and ".join(needed)
+
+    def _unfinished(self) -> list[str]:
+        """Sentences on the ranked methods whose training was too short."""
+        names = _names(self.ranked)
+        sentences = []
+        for mark, of_one, of_several, effect in (
+            (progress.NOT_BEGUN, "has not", "have not", "begun to learn: raise `iterations`"),
+            (progress.IMPROVING, "was", "were", "still improving"),
+        ):
+            marked = [names[each.method] for each in self.ranked if mark in each.cell.caveats]
+            if marked:
+                verb = of_one if len(marked) == 1 else of_several
+                sentences.append(f"{natural_list(marked)} {verb} {effect}.")
+        return sentences
+
+    def remarks(self) -> list[str]:
+        """Sentences that qualify the best method: the budgets, and a better reference."""
+        sentences = [*filter(None, (self.outlook(), *self._unfinished(), self.stability))]
         aspects: dict[str, None] = {}
         for contender in self.ranked:
             aspects |= dict.fromkeys(contender.other_budget)
@@ -271,6 +328,11 @@ class Answer:
         return with_unit(self.metric, self.metric.write(abs(value)))
 
 
+def _names(contenders: Iterable[Contender]) -> dict[str, str]:
+    """What a sentence calls each of these, by its `method`."""
+    return titles.told_apart({each.method: each.words for each in contenders})
+
+
 def answers(
     entrants: Lineup,
     pairs: Iterable[Pair],
@@ -309,12 +371,15 @@ def answers(
         ranked = [outcome for outcome in outcomes if outcome.entrant.name not in references]
         base = next((each for each in outcomes if reference in each.entrant.members), None)
         other_budgets = entrants.other_budgets([outcome.entrant for outcome in ranked], cells)
+        pairs_of_ranked = statistics.pairs_among(len(ranked))
+        is_base_apart = base is not None and base.entrant.name in references
+        gains_tested = len(ranked) if is_base_apart else pairs_of_ranked
         contenders = [
             Contender(
                 method=outcome.cell.method,
                 value=outcome.cell.protocols[pair.protocol].metrics[metric],
-                gain=_difference(outcome, base, pair, head),
-                behind=_difference(outcome, ranked[0], pair, head),
+                gain=_difference(outcome, base, pair, head, gains_tested),
+                behind=_difference(outcome, ranked[0], pair, head, pairs_of_ranked),
                 cell=outcome.cell,
                 entrant=outcome.entrant,
                 seeds=outcome.spread(pair.protocol, metric),
@@ -325,17 +390,21 @@ def answers(
         ]
         competing = tuple(each for each in contenders if each.entrant.name not in references)
         apart = tuple(each for each in contenders if each.entrant.name in references)
-        rankings.append(Answer(pair, head, reference, competing, margin, apart))
+        names = _names(competing)
+        seeds = {names[each.cell.method]: each.seeds for each in ranked}
+        stability = progress.stability(entrants.params, seeds) if metric == "psnr" else ""
+        rankings.append(Answer(pair, head, reference, competing, margin, apart, stability))
     return rankings
 
 
 def _difference(
-    outcome: Outcome, base: Outcome | None, pair: Pair, metric: Heading
+    outcome: Outcome, base: Outcome | None, pair: Pair, metric: Heading, comparisons: int
 ) -> Difference | None:
-    """Return `outcome` minus `base`; None if `base` is None or the same outcome."""
+    """Return `outcome` minus `base`, as one of so many `comparisons`; None without another `base`."""
     if base is None or base is outcome:
         return None
-    return outcome.minus(base, pair.protocol, metric.name, bool(metric.higher), metric.resolution)
+    found = outcome.minus(base, pair.protocol, metric.name, bool(metric.higher), metric.resolution)
+    return found.among(comparisons) if found else None
 
 
 def by_metric(params: Params, cells: Sequence[Cell], fewest: int = 2) -> list[list[Answer]]:
@@ -456,7 +525,7 @@ def sentence(found: Sequence[Answer]) -> str:
     if best.cell.timing:
         text += f", at {facts.duration(best.cell.timing.seconds_per_frame)} per frame"
     if first.level:
-        text += f"; its lead over {briefly(first.level)} is not significant"
+        text += f"; its lead over {natural_list([*first.level])} is not significant"
         if first.needs:
             text += f", as that takes at least {first.needs}"
     elif first.second is None and first.too_few_clips:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from humanize import natural_list
 from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
@@ -18,7 +19,6 @@ from pipelines.evaluation.results import Cell, Timing
 from pipelines.params import Diagnosed, Params, Step
 from pipelines.report.analysis import answer, facts, samples, tables, titles
 from pipelines.report.analysis.lineup import Lineup
-from pipelines.support.console.notes import briefly
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ class Footage:
         names = ", ".join(clip.name for clip in self.clips)
         value = f"{ranking.metric.write(ranking.best.value)} {ranking.metric.unit}"
         significance = (
-            f"Its lead over {briefly(ranking.level)} is not significant"
+            f"Its lead over {natural_list([*ranking.level])} is not significant"
             if ranking.level
             else "No other method is as good"
         )

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import tables, titles
+from pipelines.report.analysis import lineup, tables, titles
 from pipelines.report.analysis.lineup import Lineup, Outcome
 from pipelines.report.analysis.tables import Pair
 from pipelines.restoring.any_rate import INTERPOLATED
@@ -74,16 +74,8 @@ def best_first(
     entrants: Lineup, pair: Pair, methods: Iterable[str], cells: Sequence[Cell], metric: str
 ) -> list[Outcome]:
     """The outcomes of `methods` that can be ranked on a pair by a metric, the best one first."""
-    higher_is_better = tables.heading(metric).higher
-    if higher_is_better is None:
-        return []
-    scored = []
-    for outcome in entrants.outcomes(methods, cells, pair.corpus, pair.degradation):
-        value = outcome.value(pair.protocol, metric)
-        if value is not None:
-            scored.append((value, outcome))
-    scored.sort(key=lambda item: item[0], reverse=higher_is_better)
-    return [outcome for _, outcome in scored]
+    outcomes = entrants.outcomes(methods, cells, pair.corpus, pair.degradation)
+    return lineup.best_first(outcomes, pair.protocol, metric, tables.heading(metric).higher)
 
 
 def references(entrants: Lineup, pair: Pair, outcomes: Sequence[Outcome]) -> set[str]:

@@ -109,6 +109,21 @@ class Outcome:
         return difference
 
 
+def best_first(
+    outcomes: Iterable[Outcome], protocol: str, metric: str, higher_is_better: bool | None
+) -> list[Outcome]:
+    """Sort the outcomes that can be ranked by a metric. None can if its direction is unknown."""
+    if higher_is_better is None:
+        return []
+    scored = []
+    for outcome in outcomes:
+        value = outcome.value(protocol, metric)
+        if value is not None:
+            scored.append((value, outcome))
+    scored.sort(key=lambda item: item[0], reverse=higher_is_better)
+    return [outcome for _, outcome in scored]
+
+
 def by_clip(scores: Scores, metric: str) -> dict[str, float]:
     """The value of a metric on each clip that has one."""
     return {

@@ -99,19 +99,19 @@ def _phrase(step: Step) -> str:
     keys = step.model_dump(exclude_none=True)
     match keys:
         case {"op": op, "crf": crf} if op in _CODECS:
-            return f"{_CODECS[op]} at {'quantiser' if op == 'mpeg2' else 'CRF'} {_value(crf)}"
+            return f"{_CODECS[op]} at {'quantiser' if op == 'mpeg2' else 'CRF'} {value_text(crf)}"
         case {"op": op, "bit_rate": bit_rate} if op in _CODECS:
-            return f"{_CODECS[op]} at bit rate {_value(bit_rate)}"
+            return f"{_CODECS[op]} at bit rate {value_text(bit_rate)}"
         case {"op": "jpeg", "quality": quality}:
-            return f"JPEG at quality {_value(quality)}"
+            return f"JPEG at quality {value_text(quality)}"
         case {"op": "gaussian", "sigma": sigma, "convention": convention}:
-            return f"{'DUF’s ' if convention == 'duf' else ''}Gaussian blur σ {_value(sigma)}"
+            return f"{'DUF’s ' if convention == 'duf' else ''}Gaussian blur σ {value_text(sigma)}"
         case {"op": "anisotropic", "sigma_x": float(across), "sigma_y": down} if across == down:
-            return f"Gaussian blur σ {_value(across)}"
+            return f"Gaussian blur σ {value_text(across)}"
         case {"op": "anisotropic"}:
             return "anisotropic blur"
         case {"op": "gaussian_noise", "sigma": sigma}:
-            return f"noise σ {_value(sigma)}"
+            return f"noise σ {value_text(sigma)}"
         case {"op": "temporal", "factor": factor, "window": window}:
             kept = {1: "", 2: "half the frames"}.get(factor, f"one frame in {factor}")
             blurred = "motion blur" if window > 1 else ""
@@ -141,7 +141,7 @@ def _scales(steps: Sequence[Step]) -> list[str]:
             if isinstance(scale, tuple):
                 scales.append(" by ".join(f"×{side:g}" for side in scale))
             elif scale != 1:
-                scales.append(f"×{_value(scale)}")
+                scales.append(f"×{value_text(scale)}")
     return scales
 
 
@@ -163,7 +163,7 @@ def _plain_step(step: Step) -> str:
     if not isinstance(step, OwnCode):
         return with_settings(step.op, keys)
     text = with_settings(step.code, step.options)
-    return text if keys["scale"] == 1 else f"{text}, downscaling by {_value(keys['scale'])}"
+    return text if keys["scale"] == 1 else f"{text}, downscaling by {value_text(keys['scale'])}"
 
 
 def training(schedule: BaseTraining) -> str:
@@ -201,20 +201,20 @@ def with_settings(name: str, settings: Mapping[str, object]) -> str:
     """A name, followed by its settings in brackets if it has any: `jpeg (quality 30 to 95)`."""
     if not settings:
         return name
-    listed = ", ".join(f"{key} {_value(value)}" for key, value in settings.items())
+    listed = ", ".join(f"{key} {value_text(value)}" for key, value in settings.items())
     return f"{name} ({listed})"
 
 
-def _value(value: object) -> str:
+def value_text(value: object) -> str:
     """Write a setting without YAML's punctuation; a range becomes `1 to 3`."""
     match value:
         case float():
             return f"{value:g}"
         case {"low": int() | float() as low, "high": int() | float() as high, **rest}:
             walk = rest.get("walk")
-            return f"{low:g} to {high:g}" + (f" in steps of {_value(walk)}" if walk else "")
+            return f"{low:g} to {high:g}" + (f" in steps of {value_text(walk)}" if walk else "")
         case dict():
-            return " ".join(f"{key} {_value(item)}" for key, item in value.items())
+            return " ".join(f"{key} {value_text(item)}" for key, item in value.items())
         case list() | tuple():
-            return " ".join(map(_value, value))
+            return " ".join(map(value_text, value))
     return str(value)

@@ -28,7 +28,13 @@ FEWEST = 3
 """Minimum number of independent clips for a difference to be significant."""
 
 MOST = 1000
-"""The highest number of test clips that `clips_to_decide` suggests."""
+"""The highest number of test clips that `clips_to_decide` and `size_to_tell` suggest."""
+
+MOST_SEEDS = 100
+"""The highest number of seeds that `size_to_tell` suggests."""
+
+_ROOM = math.sqrt(0.5)
+"""The share of a half width that each of two equal sources of variation has."""
 
 Verdict = Literal["better", "worse", "not distinguishable"]
 
@@ -43,6 +49,10 @@ class Difference:
 
     `covers_seeds` says that the interval includes the variation between seeds. `lacks_seeds` says
     that both methods were trained here, and one of them only once.
+
+    `comparisons` is the number of differences that the verdict allows for. The interval does not.
+    `over_videos` is the standard deviation over the videos, and `over_seeds` has that of each side
+    with several seeds. Only `paired` and `between_methods` give them.
     """
 
     mean: float
@@ -53,6 +63,33 @@ class Difference:
     verdict: Verdict
     covers_seeds: bool = False
     lacks_seeds: bool = False
+    comparisons: int = 1
+    over_videos: float = 0.0
+    over_seeds: tuple[Spread, ...] = ()
+
+    def among(self, comparisons: int) -> Difference:
+        """This difference as one of several that a result may be picked from.
+
+        By Bonferroni's correction, the chance that any of them is wrongly significant stays below
+        1 - `LEVEL`. The best of several methods is picked from all of their `pairs_among`.
+        """
+        corrected = replace(self, comparisons=comparisons)
+        if self.verdict == "not distinguishable" or corrected.is_clear_with(self.videos):
+            return corrected
+        return replace(corrected, verdict="not distinguishable")
+
+    def is_clear_with(self, videos: int, seeds: int = 0, share: float = 1.0) -> bool:
+        """Whether `share` of the mean exceeds the corrected half width, at the same deviations.
+
+        Args:
+            videos: the number of test videos.
+            seeds: the least number of seeds of each side that has several.
+        """
+        level = 1 - (1 - LEVEL) / self.comparisons
+        halves = [self.over_videos * _half_width(videos, level)]
+        for side in self.over_seeds:
+            halves.append((side.deviation or 0) * _half_width(max(side.n, seeds), level))
+        return share * abs(self.mean) > math.hypot(*halves)
 
     def of_one_seed(self) -> Difference:
         """This difference as one between two trainings that were not both repeated.
@@ -164,15 +201,21 @@ def between_methods(
         means.append({clip: statistics.fmean(seed[clip] for seed in side) for clip in clips})
         if len(side) > 1:
             of_seeds = [statistics.fmean(seed[clip] for clip in clips) for seed in side]
-            over_seeds.append(statistics.stdev(of_seeds) * _half_width(len(side)))
+            over_seeds.append(spread(of_seeds))
     difference = paired(means[0], means[1], higher_is_better, resolution)
     if difference.high is None or not over_seeds:
         return difference
     mean = difference.mean
-    half = math.hypot(difference.high - mean, *over_seeds)
+    halves = [(side.deviation or 0) * _half_width(side.n) for side in over_seeds]
+    half = math.hypot(difference.high - mean, *halves)
     verdict = difference.verdict if abs(mean) > half else "not distinguishable"
     return replace(
-        difference, low=mean - half, high=mean + half, verdict=verdict, covers_seeds=True
+        difference,
+        low=mean - half,
+        high=mean + half,
+        verdict=verdict,
+        covers_seeds=True,
+        over_seeds=tuple(over_seeds),
     )
 
 
@@ -205,7 +248,10 @@ def _paired(
     verdict: Verdict = "better" if (mean > 0) == higher_is_better else "worse"
     if videos < FEWEST or abs(mean) <= half or abs(mean) < resolution:
         verdict = "not distinguishable"
-    return Difference(mean, mean - half, mean + half, len(clips), videos, verdict)
+    deviation = statistics.stdev(of_videos)
+    return Difference(
+        mean, mean - half, mean + half, len(clips), videos, verdict, over_videos=deviation
+    )
 
 
 def _by_video(clips: Sequence[str], values: Sequence[float]) -> Sequence[float]:
@@ -248,6 +294,38 @@ def clips_to_decide(difference: Difference, margin: float) -> int | None:
         range(MOST + 1), True, lo=FEWEST, key=lambda clips: deviation * _half_width(clips) <= gap
     )
     return count if count <= MOST else None
+
+
+def pairs_among(methods: int) -> int:
+    """The number of pairs of so many methods, and at least 1."""
+    return max(1, math.comb(methods, 2))
+
+
+def size_to_tell(difference: Difference) -> tuple[int, int] | None:
+    """Estimate the numbers of test videos and of seeds at which a difference would be significant.
+
+    It assumes that the mean and the deviations stay as they are. More seeds alone are preferred, as
+    they need no new footage, and then more videos alone. The seeds are 0 if no more are needed. The
+    result is None for a single video, or if `MOST` videos and `MOST_SEEDS` seeds do not suffice.
+    """
+    clear = difference.is_clear_with
+    videos = max(FEWEST, difference.videos)
+    if difference.videos == 1 or not clear(max(MOST, videos), MOST_SEEDS):
+        return None
+    if clear(videos):
+        return videos, 0
+    # Either alone must leave room to spare, or its number would grow without bound near the limit.
+    if clear(videos, MOST_SEEDS, share=_ROOM):
+        return videos, _fewest(lambda seeds: clear(videos, seeds), 2, MOST_SEEDS)
+    if clear(MOST, share=_ROOM):
+        return _fewest(clear, videos, MOST), 0
+    seeds = _fewest(lambda seeds: clear(MOST, seeds, share=_ROOM), 2, MOST_SEEDS)
+    return _fewest(lambda videos: clear(videos, seeds), videos, MOST), seeds
+
+
+def _fewest(suffices: Callable[[int], bool], least: int, most: int) -> int:
+    """The first number from `least` on that suffices, or else `most`. Higher ones must suffice too."""
+    return max(least, min(most, bisect_left(range(most), True, lo=least, key=suffices)))
 
 
 def holm(tests: Sequence[Callable[[float], bool]]) -> list[bool]:

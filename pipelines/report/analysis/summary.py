@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from humanize import natural_list
+
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import answer, gains, lineup, titles, trainings
+from pipelines.report.analysis import answer, gains, lineup, progress, titles, trainings
 from pipelines.report.analysis.answer import Answer, Contender
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.tables import REFERENCES, Heading
@@ -74,7 +76,7 @@ class Column:
         return " ".join(sentences)
 
     def _verdict(self) -> str:
-        """One sentence on the best method. It claims no lead that is not significant."""
+        """The verdict on the best method. It claims no lead that is not significant."""
         ranking = self.ranking
         best = ranking.best
         name = self._name(best)
@@ -89,7 +91,7 @@ class Column:
         if gain:
             amount = ranking.amount(gain.mean)
             if (gain.mean < 0) == ranking.metric.higher:
-                return f"{name} {leads} but is {amount} worse than {self.reference}."
+                return f"{name} {leads} but is {amount} worse than {self.reference}.{self._ties()}"
             merit = f"is {amount} better than {self.reference}"
         if ranking.too_few_clips:
             return f"{name} {leads} and {merit}, but a firm answer takes at least {ranking.needs}."
@@ -97,20 +99,24 @@ class Column:
             evidence = counted(gain.videos, f"test {gain.sample}")
             if best.seeds:
                 evidence += f" and {best.seeds.n} seeds"
-            return f"{name} {leads} and {merit}, but that gain is not significant on {evidence}."
+            doubt = f"that gain is not significant on {evidence}"
+            return f"{name} {leads} and {merit}, but {doubt}.{self._ties()}"
         if ranking.second is None:
             return f"{name} {leads} and {merit}."
-        if ranking.lacks_seeds:
-            return (
-                f"{name} leads and {merit}. With one seed, its lead over other trained methods is "
-                "not significant."
-            )
         if ranking.level:
-            near = [each for each in ranking.ranked[1:] if each.is_near_best]
-            rivals = briefly([self._paper_name(each) or each.method for each in near])
-            return f"Use {name}: it {merit}, though its lead over {rivals} is not significant."
+            return f"{name} leads and {merit}.{self._ties()}"
         others = "trained here" if ranking.apart else "tested"
         return f"Use {name}: it {merit}, and beats every other method {others}."
+
+    def _ties(self) -> str:
+        """A space and a sentence that names all methods over which the lead is not significant."""
+        ranking = self.ranking
+        if ranking.lacks_seeds and len(ranking.level) == len(ranking.ranked) - 1:
+            return " With one seed, its lead over other trained methods is not significant."
+        near = [each for each in ranking.ranked[1:] if each.is_near_best]
+        near = [each for each in near if not self.is_reference(each)]  # the gain is over that
+        rivals = [self._paper_name(each) or each.method for each in near]
+        return f" Its lead over {natural_list(rivals)} is not significant." if rivals else ""
 
     def _paper_name(self, contender: Contender) -> str:
         """The name of a comparison's method, such as `DAP`; empty unless no other row has it."""
@@ -154,7 +160,7 @@ class Row:
     `key` is its name in params.yaml, followed by the number of seeds if there are several. A row
     that `is_apart` is a reference, and is ranked in no column. `other_budget` has the respects in
     which it was not trained like the methods that it is ranked against. `note` says how it differs
-    from its paper.
+    from its paper. `marks` are those of `progress.MARKS` that it has in any column.
     """
 
     method: str
@@ -164,6 +170,7 @@ class Row:
     is_apart: bool = False
     other_budget: tuple[str, ...] = ()
     note: str = ""
+    marks: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -231,6 +238,8 @@ class Summary:
             meanings["±"] = "the standard deviation over seeds"
         if any(row.other_budget for row in self.rows):
             meanings[lineup.OTHER_BUDGET] = "not trained like the methods that it is ranked against"
+        marked = {mark for row in self.rows for mark in row.marks}
+        meanings |= {mark: meaning for mark, meaning in progress.MARKS.items() if mark in marked}
         bases = dict.fromkeys(column.reference for column in self.columns if column.mark)
         others = [name for name in bases if name]
         if others:
@@ -309,6 +318,7 @@ def _rows(columns: Sequence[Column]) -> tuple[Row, ...]:
             aspects |= dict.fromkeys(contender.other_budget)
         seeds = max(each.seeds.n if each.seeds else 1 for each in contenders[name])
         methods = {contender.method for contender in contenders[name]}
+        caveats = {caveat for each in contenders[name] for caveat in each.cell.caveats}
         row = Row(
             method=name,
             key=lineup.label(first.method if len(methods) == 1 else first.entrant.key, seeds),
@@ -317,6 +327,7 @@ def _rows(columns: Sequence[Column]) -> tuple[Row, ...]:
             is_apart=name not in ranked,
             other_budget=tuple(aspects),
             note=first.entrant.note,
+            marks=tuple(mark for mark in progress.MARKS if mark in caveats),
         )
         rows.append(row)
     return tuple(rows)

@@ -1,30 +1,26 @@
-"""The table of how each row was trained: its start, steps, samples, losses, size and time.
+"""The tables of how each row was trained and tuned, and of how far it got.
 
-The steps and the time come from the records and curves of the trainings. The rest comes from
-params.yaml, which a result that is not outdated agrees with.
+The steps, the time and what a search can change come from the records and curves of the trainings.
+The rest comes from params.yaml, which a result that is not outdated agrees with.
 """
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import fmean
-from typing import TypedDict
 
 from pipelines import weights
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
 from pipelines.params.optimisation import Loss, NetworkLoss, OwnLoss
-from pipelines.report.analysis import budgets, facts, lineup, titles
-from pipelines.report.analysis.budgets import Stage
+from pipelines.report.analysis import facts, lineup, progress, recipes, records, titles
 from pipelines.report.analysis.lineup import Entrant, Lineup
-from pipelines.support import layout
+from pipelines.report.analysis.progress import Network, Progress
+from pipelines.report.analysis.records import StageRun
+from pipelines.report.analysis.tables import heading
 from pipelines.support.spreadsheets import to_csv
-from pipelines.training import saved_network
-from pipelines.training.monitoring import curves
 
 COLUMNS = ("Initial checkpoint", "Steps", "Samples", "Losses", "Parameters", "Training time")
 """The headings of `Row.cells`."""
@@ -37,18 +33,25 @@ LEGEND = (
     "frames × LR pixels. The time is that of the steps, without validation, priors and pretraining."
 )
 
-SPENT = "trainings.json"
-"""The file of the report that has `spent`, for a clone that lacks the records and the curves."""
+TUNING_COLUMNS = (
+    "Learning rate",
+    "Optimiser",
+    "Precision",
+    "Search",
+    "From neighbours",
+    "Progress",
+)
+"""The headings of `Row.tuning_cells`."""
 
+TUNING_LEGEND = (
+    "The learning rate is the highest of its schedule. “From neighbours” is the PSNR that a frame "
+    "loses among copies of itself instead of its real neighbours. That, the search and the progress "
+    "are judged on validation clips."
+)
+
+_OPTIMISERS = {"adam": "Adam", "adamw": "AdamW", "muon": "Muon"}
 _LOSSES = {"l1": "L1", "mse": "MSE", "psnr": "PSNR", "fft": "FFT"}
 _LOSSES |= {"charbonnier": "Charbonnier", "huber": "Huber"}
-
-
-class Spent(TypedDict):
-    """The steps that each stage of a network took, and the seconds of all; None if not known."""
-
-    steps: list[int]
-    seconds: float | None
 
 
 @dataclass(frozen=True)
@@ -60,6 +63,7 @@ class Row:
         steps, samples, seconds: means over its networks, which differ if trainings stop early.
         other_budget: the respects in which it was not trained like the methods that it is ranked
             against.
+        networks: the stages of each of its networks, as they ran.
     """
 
     entrant: Entrant
@@ -71,6 +75,8 @@ class Row:
     parameters: int | None
     seconds: float | None
     other_budget: tuple[str, ...]
+    networks: tuple[Network, ...]
+    progress: Progress
 
     @property
     def losses(self) -> str:
@@ -84,8 +90,8 @@ class Row:
     @property
     def sample_size(self) -> str:
         """The frames and the LR pixels of a sample, such as `5 × 24²`."""
-        recipes = [stage.training for stage in self.entrant.budget.stages]
-        return ", ".join(dict.fromkeys(f"{each.clip_length} × {each.crop}²" for each in recipes))
+        stages = [stage.training for stage in self.entrant.budget.stages]
+        return ", ".join(dict.fromkeys(f"{each.clip_length} × {each.crop}²" for each in stages))
 
     @property
     def mark(self) -> str:
@@ -102,6 +108,27 @@ class Row:
             "–" if self.parameters is None else f"{self.parameters:,}",
             _duration(self.seconds),
         )
+
+    def tuning_cells(self) -> tuple[str, ...]:
+        """The texts under `TUNING_COLUMNS`."""
+        gain = self.progress.neighbours_gain
+        from_neighbours = "–" if gain is None else f"{heading('psnr').write_difference(gain)} dB"
+        return (
+            self._by_stage(lambda run: f"{run.setting('rate'):.3g}"),
+            self._by_stage(_optimiser),
+            self._by_stage(lambda run: run.setting("precision")),
+            self._by_stage(_search),
+            from_neighbours + ", no gain" * self.progress.ignores_neighbours,
+            self.progress.state,
+        )
+
+    def _by_stage(self, describe: Callable[[StageRun], str]) -> str:
+        """Describe all stages, as in `0.002, then 0.001`. Equal ones are named once.
+
+        The networks of a row differ if each has its own search, and are then joined by "or".
+        """
+        of_networks = [", then ".join(dict.fromkeys(map(describe, each))) for each in self.networks]
+        return " or ".join(dict.fromkeys(of_networks))
 
 
 def rows(
@@ -125,74 +152,49 @@ def rows(
     for entrant in entrants.entrants(name for name in params.tested if name in results):
         if not entrant.is_trained:
             continue
-        networks = [results[name] for name in entrant.members if name in results]
-        efforts = [_spent(params, cell) for cell in networks]
-        times = [effort["seconds"] for effort in efforts if effort["seconds"] is not None]
-        seeds = {params.compared[each.method].seed for each in networks if entrant.comparison}
+        own = [results[name] for name in entrant.members if name in results]
+        networks = [records.of_result(params, cell) for cell in own]
+        seconds = [records.seconds(*each) for each in zip(own, networks, strict=True)]
+        times = [time for time in seconds if time is not None]
+        seeds = {params.compared[each.method].seed for each in own if entrant.comparison}
         row = Row(
             entrant=entrant,
             key=lineup.label(entrant.key, len(seeds or networks)),
-            words=titles.label(networks[0], params),
+            words=titles.label(own[0], params),
             start=" and ".join(_start(params, name) for name in entrant.budget.starts) or "scratch",
-            steps=round(fmean(sum(effort["steps"]) for effort in efforts)),
-            samples=round(fmean(_samples(entrant.budget.stages, effort) for effort in efforts)),
+            steps=round(fmean(network[-1].before + network[-1].steps for network in networks)),
+            samples=round(fmean(map(_samples, networks))),
             parameters=parameters.get(entrant.name),
             seconds=fmean(times) if times else None,
             other_budget=other_budgets.get(entrant.name, ()),
+            networks=tuple(networks),
+            progress=progress.of_results(params, own),
         )
         table.append(row)
     return table
 
 
-def spent(params: Params, cells: Sequence[Cell]) -> dict[str, Spent]:
-    """The content of `SPENT`: what each trained network took, by its run key."""
-    networks = {str(cell.run_key): cell for cell in cells if cell.method in params.tested}
-    efforts = {run_key: _spent(params, cell) for run_key, cell in networks.items()}
-    return {run_key: effort for run_key, effort in efforts.items() if effort["steps"]}
+def _samples(network: Network) -> int:
+    return sum(run.stage.training.batch * run.steps for run in network)
 
 
-def _spent(params: Params, cell: Cell) -> Spent:
-    """What the stages of a result's network took.
-
-    Only the workspace that ran a training has its curves. Any other has the figures from the report
-    that `dvc pull` has fetched. Without that too, the steps are the planned ones.
-    """
-    root = cell.folder.parents[3]  # results/<method>/<corpus>/<degradation>
-    stages = budgets.of_network(params, cell.method).stages
-    is_here = _record(root, cell.method).get("run_key") == cell.run_key
-    steps, times = [], []
-    for stage in stages:
-        record = _record(root, stage.name) if is_here else {}
-        steps.append(record["kept"]["steps"] if "kept" in record else stage.training.iterations)
-        if speed := _steps_per_second(root, record):
-            times.append(steps[-1] / speed)
-    if len(times) == len(stages):
-        return {"steps": steps, "seconds": round(sum(times), 1)}
-    reported: dict[str, Spent] = {}
-    with suppress(OSError, ValueError):
-        reported = json.loads((root / layout.REPORT / SPENT).read_bytes())
-    earlier = reported.get(str(cell.run_key))
-    if earlier and len(earlier["steps"]) == len(stages):
-        return earlier
-    return {"steps": steps, "seconds": None}
+def _optimiser(run: StageRun) -> str:
+    return str(run.setting("optimiser.code") or _OPTIMISERS[run.setting("optimiser.kind")])
 
 
-def _record(root: Path, network: str) -> saved_network.Record:
-    """The record of a network; empty if the workspace has not pulled it."""
-    folder = root / layout.TRAINED / network
-    return saved_network.read(folder) if (folder / saved_network.RECORD).is_file() else {}
-
-
-def _steps_per_second(root: Path, record: saved_network.Record) -> float | None:
-    """The mean speed of a training, which is the last value of that curve; None without it."""
-    points = curves.read(root, record["run_key"]) if record else {}
-    timed = [step for step, values in points.items() if "steps_per_second" in values]
-    return points[max(timed)]["steps_per_second"] if timed else None
-
-
-def _samples(stages: Sequence[Stage], effort: Spent) -> int:
-    batches = [stage.training.batch for stage in stages]
-    return sum(batch * steps for batch, steps in zip(batches, effort["steps"], strict=True))
+def _search(run: StageRun) -> str:
+    """Describe the search of a stage, such as `rate 0.003 of 0.001 to 0.01 (3 × 30 steps)`."""
+    if "search" not in run.record:
+        return "none"
+    search = run.record["search"]
+    choices = []
+    for key, chosen in search["chosen"].items():
+        text = f"{key} {recipes.value_text(chosen)}"
+        tried = [point["values"].get(key) for point in search["points"]]
+        if all(isinstance(value, int | float) for value in tried):
+            text += f" of {min(tried):g} to {max(tried):g}"
+        choices.append(text + ", at the edge" * (key in search["at_edge"]))
+    return f"{'; '.join(choices)} ({len(search['points'])} × {search['steps']:,} steps)"
 
 
 def _start(params: Params, name: str) -> str:
@@ -231,11 +233,13 @@ def as_csv(table: Sequence[Row]) -> str:
     """The rows as a CSV file. `experiments` has the names of a row's methods in results.csv."""
     header = ["method", "title", "experiments", "initial_checkpoint", "stages", "steps", "samples"]
     header += ["sample_size", "losses", "parameters", "seconds", "other_budget", "note"]
+    header += ["rate", "optimiser", "precision", "search", "neighbours_gain", "progress"]
     lines: list[Sequence[object]] = [header]
     for row in table:
         entrant = row.entrant
         names = [entrant.key, str(row.words), " ".join(entrant.members)]
         given = [row.start, len(entrant.budget.stages), row.steps, row.samples, row.sample_size]
         rest = [row.losses, row.parameters, row.seconds, ", ".join(row.other_budget), entrant.note]
-        lines.append([*names, *given, *rest])
+        *tuning, _, state = row.tuning_cells()
+        lines.append([*names, *given, *rest, *tuning, row.progress.neighbours_gain, state])
     return to_csv(lines)

@@ -30,10 +30,12 @@ from matplotlib.ticker import (
 )
 
 from pipelines.evaluation.results import Cell
-from pipelines.report.analysis import colours
-from pipelines.report.analysis.marks import ByPair
+from pipelines.params import Params
+from pipelines.report.analysis import colours, titles
+from pipelines.report.analysis.lineup import Lineup
+from pipelines.report.analysis.marks import ByPair, of_rows
 from pipelines.report.analysis.tables import Heading, Pair, heading
-from pipelines.training.monitoring import Points
+from pipelines.report.render import fonts
 
 COLOURS = 7
 """Number of colours that the page defines, `--c0` (grey) to `--c6`, as for verdicts.
@@ -69,6 +71,9 @@ class Series:
         """Its label, with an asterisk if it has marks."""
         return f"{self.label}*" if self.marks else self.label
 
+
+Line = tuple[Sequence[float], Sequence[float], Series]
+"""The horizontal and the vertical values of a method's line, and its style."""
 
 INK = "#0a0bff"
 """A placeholder for the page's text colour. matplotlib knows no CSS, so `svg` replaces it."""
@@ -135,6 +140,15 @@ def series(
         line, own = LINES[index % len(LINES)], (marks or {}).get(method, {})
         styles.append(Series(method, label, colour, marker, glyph, line, own))
     return styles
+
+
+def series_of(params: Params, cells: Sequence[Cell]) -> list[Series]:
+    """The styles of the rows of these applicable results, for a figure that has no others."""
+    entrants = Lineup(params)
+    labels = {cell.method: titles.label(cell, params) for cell in entrants.merged(cells)}
+    names = titles.told_apart(labels)
+    marked = of_rows(entrants, cells)
+    return series(list(names), set(), colours.of_methods(params), names, marked)
 
 
 PERCEIVED = ("lpips_alex", "lpips_vgg", "lpips_squeeze", "dists", "niqe")
@@ -207,7 +221,7 @@ def quality_against_cost(
         # Labels at 1, 2 and 5 overlap on a long axis.
         subs = (1, 2, 5) if max(costly) < 16 * min(costly) else (1,)
         axes.xaxis.set_major_locator(LogLocator(subs=subs, numticks=7))
-        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: _short(value)))
+        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: short(value)))
         axes.xaxis.set_minor_formatter(NullFormatter())
         axes.margins(y=0.15)
         axes.yaxis.set_inverted(metric.higher is False)
@@ -293,34 +307,6 @@ def quality_over_frames(
         )
 
 
-def validation(
-    curves: Mapping[str, Points], styles: Sequence[Series], name: str, split: str = "validation"
-) -> Markup | None:
-    """Plot the PSNR during training against the step, as SVG; None if no method has such a curve.
-
-    Args:
-        curves: the logged values of each method's training, by step.
-        styles: the methods' styles.
-        name: a prefix that makes the ids of this chart unique.
-        split: the split of the clips on which the PSNR was measured.
-    """
-    key = f"{split}/psnr"
-    lines = []
-    for series in styles:
-        points = curves.get(series.method, {})
-        steps = sorted(step for step in points if key in points[step])
-        if steps:
-            lines.append((steps, [points[step][key] for step in steps], series))
-    if not lines:
-        return None
-    with style.context(["default", THEME]):
-        figure, axes = labelled_lines(lines)
-        axes.xaxis.set_major_locator(MaxNLocator(4, steps=[1, 2, 5, 10], integer=True))
-        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: _short(value)))
-        label_axes(axes, "step", heading("psnr"))
-        return svg(figure, name, f"{split.capitalize()} PSNR over the steps of each training")
-
-
 def mean_score(cell: Cell, protocol: str, metric: Heading) -> float | None:
     scores = cell.protocols.get(protocol)
     return scores.metrics.get(metric.name) if scores else None
@@ -355,9 +341,7 @@ def _of_method(method: str) -> str:
     return f"method.{method}"
 
 
-def labelled_lines(
-    lines: Sequence[tuple[Sequence[float], Sequence[float], Series]],
-) -> tuple[Figure, Axes]:
+def labelled_lines(lines: Sequence[Line]) -> tuple[Figure, Axes]:
     """Plot one line per method, labelled at its right end unless there are more than `MOST`.
 
     Each label follows a piece of its line, since lines that end close together move the labels.
@@ -483,7 +467,7 @@ def _overlap(first: Box, second: Box) -> bool:
     )
 
 
-def _short(value: float) -> str:
+def short(value: float) -> str:
     """Format a number as a short axis label: 0.05, 20, 5k, 2M."""
     for size, letter in ((1e9, "G"), (1e6, "M"), (1e3, "k")):
         if value >= size:
@@ -503,6 +487,16 @@ def label_axes(axes: Axes, horizontal: str, metric: Heading) -> None:
 def file_name(*words: str) -> str:
     """The name of a chart's file without its suffix, such as `footage-psnr-against-crf`."""
     return "-".join(re.findall(r"\w+", " ".join(words).lower()))
+
+
+def pdf(draw: Callable[[], Figure], lines: Iterable[Line]) -> bytes:
+    """Render the figure that `draw` returns for a paper, with fonts for the labels of its `lines`."""
+    on_paper = {key: "black" if value == INK else value for key, value in THEME.items()}
+    font_families, _ = fonts.families_for("".join(series.label for *_, series in lines))
+    file = io.BytesIO()
+    with style.context(["default", on_paper, fonts.FOR_PDF, {"font.family": font_families}]):
+        draw().savefig(file, format="pdf", bbox_inches="tight", metadata={"CreationDate": None})
+    return file.getvalue()
 
 
 def svg(figure: Figure, name: str, description: str) -> Markup:

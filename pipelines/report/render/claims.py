@@ -87,7 +87,9 @@ def as_latex(found: Sequence[Finding]) -> str:
     holm = f" {_DAGGER}~{latex_text.escape(claims.HOLM)}" if legend(found) else ""
     caption = latex_text.escape(claims.METHOD) + holm + footer
     lines = [header, r"\midrule", *rows]
-    return latex_layout.floating("claims", caption, "".join(alignment), lines)
+    return latex_layout.floating(
+        "claims", caption, [latex_layout.tabular("".join(alignment), lines)]
+    )
 
 
 def as_csv(found: Sequence[Finding]) -> str:

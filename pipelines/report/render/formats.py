@@ -15,7 +15,7 @@ from pipelines.report.analysis import answer, footage_ranking, summary
 from pipelines.report.analysis.tables import REFERENCES, Entry, Place, Row, Table, named, suite
 from pipelines.report.analysis.terminal_table import terminal_table
 from pipelines.report.papers import verdicts
-from pipelines.report.render import rankings
+from pipelines.report.render import rankings, trainings
 from pipelines.report.render import summary as summary_table
 from pipelines.report.render.markdown_text import escape, grid
 
@@ -269,7 +269,7 @@ def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> Non
         console.print(footage_ranking.terminal(item, console.width))
         console.print()
     if trained := summary.how_trained(params, cells, summaries):
-        console.print(summary_table.how_trained(trained))
+        console.print(trainings.terminal(trained))
         console.print()
     for table in summaries:
         console.print(summary_table.terminal(table, console.width))

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
-from collections import defaultdict
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
 
 from pipelines.evaluation.results import (
     DIVERGED,
@@ -17,7 +15,8 @@ from pipelines.evaluation.results import (
     SEED_DIVERGED,
     SEED_MISSING,
 )
-from pipelines.report.analysis import lineup, titles, trainings
+from pipelines.report.analysis import lineup, progress, titles, trainings
+from pipelines.report.analysis.statistics import FEWEST, LEVEL, Difference
 from pipelines.report.analysis.tables import PARTIAL, Entry, Row, Table
 from pipelines.report.render import latex_layout as layout
 from pipelines.report.render.latex_layout import row
@@ -39,22 +38,30 @@ _MARKS = {
     SEED_DIVERGED: r"$^\times$",
     SEED_MISSING: r"$^\circ$",
     _OTHER_BUDGET: r"$^\diamond$",
+    progress.NOT_BEGUN: r"$^\mathrm{b}$",
+    progress.IMPROVING: r"$^\mathrm{i}$",
+    progress.IGNORES_NEIGHBOURS: r"$^\mathrm{n}$",
+    progress.AT_EDGE: r"$^\mathrm{e}$",
 }
+
+_TIE = r"$^\approx$"
 
 _CHANNELS = {"y": "Y channel", "rgb": "RGB"}
 """The protocols that only choose the channel of PSNR and SSIM, as papers call them."""
 
-_NUMBER = r"\d+(?:\.\d+)?"
-
 _LONGEST_NAME, _LONGEST_HEADING, _LONGEST_TEXT = 26, 11, 26
 """The characters per line of a method, of the heading of one column, and of a cell of text."""
+
+_LONGEST_SETTING = 17
+"""The characters per line of a cell in the table of the tuning, which has six columns of text."""
 
 
 def latex(table: Table) -> str:
     """Render a suite as LaTeX, without the methods and pairs that have no values.
 
-    A suite that is too wide for a page becomes several tables. The best value is bold, the
-    second-best underlined. A method's name carries a symbol from `_MARKS` for each of its caveats.
+    A suite that is too wide for a page of two columns gets a table for each metric. The best value
+    is bold, the second-best underlined, and the caption says which leads are significant. A
+    method's name carries a symbol from `_MARKS` for each of its caveats.
     """
     whole = _Part(table, tuple(table.scored_pairs), tuple(range(len(table.metrics))))
     return "\n".join(
@@ -96,59 +103,67 @@ class _Part:
         pairs = [self.table.pairs[index] for index in self.pairs]
         return {pair.corpus: pair.protocol for pair in pairs}
 
-    def fits(self) -> bool:
-        """Whether it is no wider than a page."""
+    @property
+    def gaps(self) -> list[Difference]:
+        """The differences of its ranked values from the best ones."""
+        gaps = []
+        for method in self.table.shown:
+            for pair in self.pairs:
+                gaps += [entry.behind for entry in self.entries(method, pair) if entry.behind]
+        return gaps
+
+    @property
+    def marks_ties(self) -> bool:
+        """Whether only some leads are significant, so that a sentence alone cannot say which."""
+        return len(set(map(_is_tie, self.gaps))) > 1
+
+    @property
+    def width(self) -> float:
+        """An estimate in points."""
         widths = [_width_of_names(self.table)]
         has_heading = len(self.metrics) > 1  # a single metric is named in the caption
         for pair in self.pairs:
             columns = [_heading_lines(title) if has_heading else [] for title in self.metric_titles]
             for method in self.table.shown:
                 for column, entry in zip(columns, self.entries(method, pair), strict=False):
-                    column.append(entry.text + entry.spread)
+                    column.append(entry.text + entry.spread + "*" * bool(entry.behind))
             of_values = sum(map(layout.width, columns))
             widths.append(max(of_values, layout.width(self.heading(pair))))
-        return layout.fits(widths)
+        return sum(widths)
 
 
 def _divide(part: _Part) -> list[_Part]:
-    """Divide columns into parts that fit a page. Many test pairs get a part for each metric."""
-    pairs, metrics = part.pairs, part.metrics
-    if part.fits() or len(pairs) * len(metrics) <= 1:
+    """Divide the metrics among tables that fit a page. One metric always stays one table."""
+    metrics = part.metrics
+    if len(metrics) == 1 or layout.fits(part.width):
         return [part]
-    if 1 < len(metrics) < len(pairs):
-        smaller = [replace(part, metrics=(metric,)) for metric in metrics]
-    elif len(kinds := _by_kind(part)) > 1:
-        smaller = [replace(part, pairs=tuple(chain(*half))) for half in _halves(kinds)]
-    elif len(pairs) > 1:
-        smaller = [replace(part, pairs=half) for half in _halves(pairs)]
-    else:
-        smaller = [replace(part, metrics=half) for half in _halves(metrics)]
-    parts = []
-    for each in smaller:
-        parts += _divide(each)
-    return parts
+    if len(metrics) < len(part.pairs):
+        return [replace(part, metrics=(metric,)) for metric in metrics]
+    middle = (len(metrics) + 1) // 2
+    first, second = (replace(part, metrics=half) for half in (metrics[:middle], metrics[middle:]))
+    return _divide(first) + _divide(second)
 
 
-def _by_kind(part: _Part) -> tuple[list[int], ...]:
-    """Group a part's pairs whose headings differ only in numbers, as those of several CRFs do."""
-    headings = {pair: " ".join(part.heading(pair)) for pair in part.pairs}
-    kinds = defaultdict(list)
-    for pair, text in headings.items():
-        kinds[re.sub(_NUMBER, "", text)].append(pair)
-
-    def numbers(pair: int) -> list[float]:
-        return [float(number) for number in re.findall(_NUMBER, headings[pair])]
-
-    return tuple(sorted(pairs, key=numbers) for pairs in kinds.values())
-
-
-def _halves[T](items: tuple[T, ...]) -> list[tuple[T, ...]]:
-    middle = (len(items) + 1) // 2
-    return [items[:middle], items[middle:]]
+def _blocks(part: _Part) -> list[_Part]:
+    """Divide the test pairs of a table evenly among the fewest blocks that each fit a page."""
+    blocks = [part]
+    for count in range(1, len(part.pairs) + 1):
+        size = math.ceil(len(part.pairs) / count)
+        starts = range(0, len(part.pairs), size)
+        blocks = [replace(part, pairs=part.pairs[start : start + size]) for start in starts]
+        if all(layout.fits(block.width) for block in blocks):
+            break
+    return blocks
 
 
 def _render(part: _Part, label: str) -> str:
-    """Render a part as one `table`, whose caption explains it without the others."""
+    """Render a part as one float, whose caption explains it without the others."""
+    blocks = _blocks(part)
+    tabulars = [_tabular(block, part.marks_ties) for block in blocks]
+    return layout.floating(label, _caption(part), tabulars, max(each.width for each in blocks))
+
+
+def _tabular(part: _Part, marks_ties: bool) -> list[str]:
     table, span = part.table, len(part.metrics)
     columns = span * len(part.pairs)
     names = _names(table)
@@ -160,9 +175,10 @@ def _render(part: _Part, label: str) -> str:
         for method in section:
             cells = [_name_cell(names[method.name], _caveats(method))]
             for pair in part.pairs:
-                cells += [_value(entry) for entry in part.entries(method, pair)] or ["--"] * span
+                values = [_value(entry, marks_ties) for entry in part.entries(method, pair)]
+                cells += values or ["--"] * span
             lines.append(row(*cells))
-    return layout.floating(label, _caption(part), "l" + "c" * columns, lines)
+    return layout.tabular("l" + "c" * columns, lines)
 
 
 def _header(part: _Part) -> list[str]:
@@ -199,8 +215,12 @@ def _caption(part: _Part) -> str:
     for corpus, protocol in part.protocols.items():
         tests.append(f"{corpus} ({in_words.get(protocol, f'protocol {protocol}')})")
     sentences = [f"{table.title.rstrip('.')}.", f"{scores} on {', '.join(tests)}."]
+    sentences = list(map(escape, sentences))
     if any(entry.mark == "best" for entry in entries):
-        sentences.append("The best value is bold, and the second-best underlined.")
+        sentences += [
+            "The best value is bold, and the second-best underlined.",
+            _significance(part),
+        ]
     names = _names(table)
     remarks = [f"{reason}." for reason in _notes_on_values(table, entries)]
     for each in table.shown:
@@ -213,14 +233,43 @@ def _caption(part: _Part) -> str:
             name = names.get(each.name) or each.words.name or each.key
             remarks.append(f"{name} is {DIVERGED}.")
     remarks += [*_interpolation(part), table.legend]
-    escaped = [*map(escape, sentences), *_meanings(caveats), *map(escape, remarks)]
+    escaped = [*sentences, *_meanings(caveats), *map(escape, remarks)]
     return " ".join(filter(None, escaped))
+
+
+def _significance(part: _Part) -> str:
+    """The sentences, in LaTeX, that say which leads of the best values are significant."""
+    gaps = part.gaps
+    if not gaps:
+        return "Significance was not tested."
+    if all(gap.videos < FEWEST for gap in gaps):
+        return f"No lead is significant, as that takes at least {FEWEST} test videos."
+    if all(gap.lacks_seeds for gap in gaps):
+        return "With one seed of a method, no lead over another trained method is significant."
+    if part.marks_ties:
+        verdict = (
+            f"{_TIE}~marks the ranked values over which the best one's lead is not significant"
+        )
+        verdict += "; all other leads are"
+    elif all(map(_is_tie, gaps)):
+        verdict = "No lead of a best value is significant"
+    else:
+        verdict = "Each best value leads all other ranked ones significantly"
+    samples = f"test {gaps[0].sample}s" + " and seeds" * any(gap.covers_seeds for gap in gaps)
+    test = rf"paired $t$ intervals over {samples} at {100 * LEVEL:.0f}\,\%"
+    if any(gap.comparisons > 1 for gap in gaps):
+        test += ", with Bonferroni's correction for all pairs of ranked methods in a column"
+    return f"{verdict} ({test})."
+
+
+def _is_tie(gap: Difference) -> bool:
+    return gap.verdict == "not distinguishable"
 
 
 def how_trained(table: Table, trained: Sequence[trainings.Row]) -> str:
     """Render how the rows of a suite were trained as LaTeX; empty if none was.
 
-    The figures get one table, and the initial checkpoints and the losses another.
+    There are three tables: the budgets, the initial checkpoints and losses, and the tuning.
     """
     by_name = {each.entrant.name: each for each in trained}
     methods = [method for method in table.shown if method.name in by_name]
@@ -231,28 +280,38 @@ def how_trained(table: Table, trained: Sequence[trainings.Row]) -> str:
     meanings = _meanings(set[str]().union(*caveats.values()))
     texts: dict[str, Mapping[str, str]] = {}
     for method in methods:
-        cells = dict(zip(trainings.COLUMNS, by_name[method.name].cells(), strict=True))
+        own = by_name[method.name]
+        cells = dict(zip(trainings.COLUMNS, own.cells(), strict=True))
+        cells |= dict(zip(trainings.TUNING_COLUMNS, own.tuning_cells(), strict=True))
         texts[method.name] = cells | {"Other budget in": ", ".join(method.other_budget) or "–"}
 
-    def render(number: int, caption: str, alignments: Mapping[str, str]) -> str:
+    def render(number: int, caption: str, alignments: Mapping[str, str], longest: int) -> str:
         headings = [layout.heading(_heading_lines(text), side) for text, side in alignments.items()]
         lines = [row("Method", *headings), r"\midrule"]
         for name, of_method in texts.items():
-            wrapped = [layout.wrapped(of_method[column], _LONGEST_TEXT) for column in alignments]
+            wrapped = [layout.wrapped(of_method[column], longest) for column in alignments]
             cells = map(layout.cell, wrapped)
             lines.append(row(_name_cell(names[name], caveats[name]), *cells))
         label = layout.label(f"{table.key}-training", number)
         caption = " ".join([escape(caption), *meanings])
-        return layout.floating(label, caption, "l" + "".join(alignments.values()), lines)
+        return layout.floating(
+            label, caption, [layout.tabular("l" + "".join(alignments.values()), lines)]
+        )
 
     figures = dict.fromkeys(["Steps", "Samples", "Parameters", "Training time"], "r")
     if any(method.other_budget for method in methods):
         figures["Other budget in"] = "l"
     words = dict.fromkeys(["Initial checkpoint", "Losses"], "l")
+    tuning = dict.fromkeys(trainings.TUNING_COLUMNS, "l")
     return "\n".join(
         [
-            render(1, f"How each method was trained. {trainings.LEGEND}", figures),
-            render(2, "The initial checkpoint and the losses of each method.", words),
+            render(1, f"How each method was trained. {trainings.LEGEND}", figures, _LONGEST_TEXT),
+            render(
+                2, "The initial checkpoint and the losses of each method.", words, _LONGEST_TEXT
+            ),
+            render(
+                3, f"How each method was tuned. {trainings.TUNING_LEGEND}", tuning, _LONGEST_SETTING
+            ),
         ]
     )
 
@@ -325,7 +384,8 @@ def _caveats(method: Row) -> list[str]:
     return [caveat for caveat in _MARKS if caveat in given or applies.get(caveat)]
 
 
-def _value(entry: Entry) -> str:
+def _value(entry: Entry, marks_ties: bool) -> str:
     text = escape(entry.text)
     marked = {"best": rf"\textbf{{{text}}}", "second": rf"\underline{{{text}}}", "": text}
-    return " ".join(filter(None, (marked[entry.mark], escape(entry.spread))))
+    tie = _TIE if marks_ties and entry.behind and _is_tie(entry.behind) else ""
+    return " ".join(filter(None, (marked[entry.mark], escape(entry.spread)))) + tie

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from pipelines.report.render.latex_text import escape, unknown_to_pdflatex
 
 # All in points, for Computer Modern at \footnotesize.
-_TEXT_WIDTH = 345  # of the class `article`, which is narrower than a page of two columns
+_TEXT_WIDTH, _COLUMN_WIDTH = 469, 229  # of `article` with two columns; CVPR and IEEE have more
 _CHARACTER = 4.4
 _MORE_FOR_A_CAPITAL = 1.8
 _PADDING = 4  # on each side of a column
@@ -52,9 +52,9 @@ def width(texts: Iterable[str]) -> float:
     return max(widths, default=0) + 2 * _PADDING
 
 
-def fits(widths: Iterable[float]) -> bool:
-    """Whether columns of these widths fit beside each other on a page."""
-    return sum(widths) <= _TEXT_WIDTH
+def fits(points: float) -> bool:
+    """Whether a table of this width fits across a page of two columns."""
+    return points <= _TEXT_WIDTH
 
 
 def label(key: str, number: int) -> str:
@@ -62,31 +62,45 @@ def label(key: str, number: int) -> str:
     return key if number == 1 else f"{key}-{number}"
 
 
-def floating(key: str, caption: str, alignment: str, lines: list[str]) -> str:
-    """Wrap the lines of a `tabular` in a `table` with the label `tab:<key>`. Nothing is escaped.
+def tabular(alignment: str, lines: Iterable[str]) -> list[str]:
+    """Wrap rows and rules in a `tabular`, which shrinks if it is too wide. Nothing is escaped."""
+    return [
+        r"  \resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%",
+        rf"  \begin{{tabular}}{{{alignment}}}",
+        *(f"    {line}" for line in (r"\toprule", *lines, r"\bottomrule")),
+        r"  \end{tabular}}",
+    ]
 
-    Comments above it say which package it needs, and which compiler if pdflatex will not do.
+
+def floating(
+    key: str, caption: str, tabulars: Sequence[list[str]], points: float = _TEXT_WIDTH
+) -> str:
+    """Put results of `tabular` below each other, in a float with the label `tab:<key>`.
+
+    It spans both columns of a page, unless its width in `points` fits one. Comments above it say
+    which package it needs, and which compiler if pdflatex will not do. Nothing is escaped.
     """
+    body = list(tabulars[0])
+    for lines in tabulars[1:]:
+        body += [r"  \par\medskip", *lines]
     needs = [r"% needs \usepackage{booktabs}"]
-    unknown = unknown_to_pdflatex("".join([caption, *lines]))
+    unknown = unknown_to_pdflatex("".join([caption, *body]))
     if unknown:
         needs.append(
             f"% needs xelatex or lualatex, and a font that has these characters: {unknown}"
         )
+    environment = "table" if points <= _COLUMN_WIDTH else "table*"
     return "\n".join(
         [
             *needs,
-            r"\begin{table}",
+            rf"\begin{{{environment}}}",
             r"  \centering",
             rf"  \caption{{{caption}}}",
             rf"  \label{{tab:{key}}}",
             rf"  \smallskip\footnotesize\setlength{{\tabcolsep}}{{{_PADDING}pt}}",
             r"  \providecommand{\resizebox}[3]{#3}% with graphicx, a wide table shrinks to fit",
-            r"  \resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%",
-            rf"  \begin{{tabular}}{{{alignment}}}",
-            *(f"    {line}" for line in (r"\toprule", *lines, r"\bottomrule")),
-            r"  \end{tabular}}",
-            r"\end{table}",
+            *body,
+            rf"\end{{{environment}}}",
             "",
         ]
     )

@@ -80,12 +80,18 @@ def _summaries(content: Content) -> list[str]:
 def _trainings(content: Content) -> list[str]:
     if not content["how_trained"]:
         return []
-    rows = []
+    rows, tuning_rows = [], []
     for row in content["how_trained"]:
-        lines = filter(None, (row.words.name, row.key, row.mark))
-        rows.append(["<br>".join(map(escape, lines)), *map(escape, row.cells())])
-    table = markdown_text.grid(["Method", *trainings.COLUMNS], rows, len(trainings.FIGURES))
-    return ["## How each method was trained\n", table, _paragraph(trainings.LEGEND)]
+        name = "<br>".join(map(escape, filter(None, (row.words.name, row.key, row.mark))))
+        rows.append([name, *map(escape, row.cells())])
+        tuning_rows.append([name, *map(escape, row.tuning_cells())])
+    return [
+        "## How each method was trained\n",
+        markdown_text.grid(["Method", *trainings.COLUMNS], rows, len(trainings.FIGURES)),
+        _paragraph(trainings.LEGEND),
+        markdown_text.grid(["Method", *trainings.TUNING_COLUMNS], tuning_rows),
+        _paragraph(trainings.TUNING_LEGEND),
+    ]
 
 
 def _claims(content: Content) -> list[str]:

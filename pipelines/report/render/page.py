@@ -6,7 +6,6 @@ import itertools
 import json
 import shutil
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -27,6 +26,8 @@ from pipelines.report.analysis import (
     marks,
     outdated,
     overview,
+    progress,
+    records,
     summary,
     tables,
     titles,
@@ -40,6 +41,7 @@ from pipelines.report.render import (
     dvc_metrics,
     forest,
     gallery,
+    learning_curves,
     pictures,
     player,
     robustness,
@@ -53,13 +55,10 @@ from pipelines.report.viewers import preferences
 from pipelines.support import layout
 from pipelines.support.console.notes import briefly
 from pipelines.support.disk.atomic import atomic_folder
-from pipelines.training.monitoring import Points, curves
+from pipelines.training.monitoring import Points
 
 Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
 """Test pairs, each with its applicable results in the order of the methods."""
-
-_CURVES = "curves.json"
-"""The file of the report that has the values behind its charts of trainings."""
 
 
 def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list[Cell]:
@@ -69,13 +68,14 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
     them, everything in `results/` is read and counts as current.
 
     Returns:
-        All results, including outdated ones, as `leaks.marked` returns them.
+        All results, including outdated ones, with the marks of `leaks` and of `progress`.
 
     Raises:
         VSRError: a result is damaged.
     """
     cells = leaks.marked(load(root / layout.RESULTS) if cells is None else cells, params, root)
-    by_run = psnr_curves(root, {str(cell.run_key) for cell in current(cells)})
+    cells = progress.marked(cells, params)
+    by_method, by_run = learning_curves.read(params, current(cells))
     with atomic_folder(root / layout.REPORT) as out:
         write(
             params,
@@ -84,33 +84,15 @@ def publish(params: Params, root: Path, cells: list[Cell] | None = None) -> list
             versions(),
             player.read(root),
             preferences.studies(root, params, cells),
-            {cell.method: by_run.get(str(cell.run_key), {}) for cell in current(cells)},
+            by_method,
             gallery.of_results(params, root, current(cells)),
             contact_sheet.of_corpora(params, root),
         )
         if by_run:
-            (out / _CURVES).write_text(json.dumps(by_run, sort_keys=True))
-        if spent := training_table.spent(params, current(cells)):
-            (out / training_table.SPENT).write_text(json.dumps(spent, sort_keys=True))
+            (out / learning_curves.FILE).write_text(json.dumps(by_run, sort_keys=True))
+        if recorded := records.to_keep(params, current(cells)):
+            (out / records.FILE).write_text(json.dumps(recorded, sort_keys=True))
     return cells
-
-
-def psnr_curves(root: Path, run_keys: set[str]) -> dict[str, Points]:
-    """The PSNR curves of trainings by run key, without the trainings that have none.
-
-    Only the workspace that ran a training has all of its curves. A clone gets these ones from the
-    report that `dvc pull` has fetched, so that writing the report again keeps its charts.
-    """
-    reported = {}
-    with suppress(OSError, ValueError):
-        reported = json.loads((root / layout.REPORT / _CURVES).read_bytes())
-    by_run: dict[str, Points] = {}
-    for run_key in run_keys:
-        points = curves.read(root, run_key) or reported.get(run_key, {})
-        for step, values in points.items():
-            if psnr := {name: values[name] for name in values if name.endswith("/psnr")}:
-                by_run.setdefault(run_key, {})[int(step)] = psnr
-    return by_run
 
 
 @dataclass(frozen=True)
@@ -189,13 +171,14 @@ def write(
     )
     cells = current(cells)
     content = _content(params, methods, cells, versions)
+    learning = learning_curves.of_results(Lineup(params), cells, trainings or {}, content["styles"])
     content |= {
         "galleries": galleries,
         "contact_sheets": contact_sheets,
         "studies": studies,
         "study_columns": preferences.COLUMNS,
         "study_method": preferences.METHOD,
-        "validations": _validation_charts(cells, trainings or {}, content["styles"]),
+        "validations": _learning_charts(learning),
         "outdated": stale,
         "outdated_columns": outdated.COLUMNS,
         "outdated_count": outdated.count(stale),
@@ -243,6 +226,9 @@ def write(
     for chart in all_charts:
         name = charts.file_name(chart.title, chart.shows)
         _write(out / "charts" / f"{name}.svg", forest.standalone(chart.chart))
+    for drawn in learning:
+        name = charts.file_name(drawn.trained_on, drawn.shows)
+        (out / "charts" / f"{name}.pdf").write_bytes(drawn.pdf())
     dvc_metrics.write(cells, params, out / "dvc", trainings)
 
 
@@ -301,6 +287,8 @@ def _content(
         "training_columns": training_table.COLUMNS,
         "training_figures": training_table.FIGURES,
         "training_legend": training_table.LEGEND,
+        "tuning_columns": training_table.TUNING_COLUMNS,
+        "tuning_legend": training_table.TUNING_LEGEND,
         "budget_mark": lineup.mark,
         "colours": colour_of,
         "method_titles": {cell.method: titles.title(cell, params) for cell in cells},
@@ -461,22 +449,11 @@ def _cost_charts(
     return groups
 
 
-def _validation_charts(
-    cells: Sequence[Cell], trainings: Mapping[str, Points], styles: Sequence[charts.Series]
-) -> list[Chart]:
-    """The curves of PSNR during training, in one chart for all trainings on the same clips.
-
-    A training without validation clips is watched on test or training clips, and its chart says so.
-    """
-    groups: dict[str, dict[str, Points]] = {}
-    for cell in cells:
-        groups.setdefault(str(cell.trained_on), {})[cell.method] = trainings.get(cell.method, {})
-    drawn = []
-    for index, (pair, group) in enumerate(groups.items()):
-        for split in "validation", "test", "train":
-            svg = charts.validation(group, styles, f"{split}-{index}", split)
-            drawn.append(Chart(pair, f"{split} PSNR", {}, svg))
-    return _drawn(drawn)
+def _learning_charts(found: Sequence[learning_curves.LearningCurves]) -> list[Chart]:
+    return [
+        Chart(each.trained_on, each.shows, {}, each.svg(f"learning-{index}"))
+        for index, each in enumerate(found)
+    ]
 
 
 def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:

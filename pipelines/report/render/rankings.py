@@ -15,7 +15,7 @@ from rich.text import Text
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Step
-from pipelines.report.analysis import answer, facts, lineup, recipes, tables
+from pipelines.report.analysis import answer, facts, lineup, progress, recipes, tables
 from pipelines.report.analysis.answer import Answer, Contender
 from pipelines.report.analysis.statistics import LEVEL
 from pipelines.report.analysis.terminal_table import glossary, terminal_table
@@ -103,10 +103,9 @@ def _table(found: Sequence[Answer], width: int) -> Table:
             ]
             table.add_row(*cells[: len(headings)])
         listed = {contender.method for _, contender in places}
-        others = [method for method in ranking.level if method not in listed]
-        if others:
-            names = others[0] if len(others) == 1 else f"{len(others)} others"
-            table.add_row("", MAYBE_EQUAL, Text(names))
+        if others := [method for method in ranking.level if method not in listed]:
+            is_everyone = len(others) > 1 and len(ranking.level) == len(ranking.ranked) - 1
+            table.add_row("", MAYBE_EQUAL, Text("all others" if is_everyone else "\n".join(others)))
     return table
 
 
@@ -186,10 +185,15 @@ def _legend(found: Sequence[Answer]) -> dict[str, str]:
 def caveats(found: Sequence[Answer]) -> list[str]:
     """A sentence for each caveat of a ranked method, such as that its frames were saved lossily."""
     sentences = []
+    marked: dict[str, dict[str, None]] = {}
     for ranking in found:
         for contender in ranking.shown:
             for caveat in tables.caveats_of(contender.cell):
-                sentences.append(f"{contender.label} is {caveat}.")
+                if caveat in progress.MARKS:  # many rows may have these, so they share a sentence
+                    marked.setdefault(caveat, {})[contender.label] = None
+                else:
+                    sentences.append(f"{contender.label} is {caveat}.")
+    sentences += [f"{mark.capitalize()}: {', '.join(labels)}." for mark, labels in marked.items()]
     return list(dict.fromkeys(sentences))
 
 

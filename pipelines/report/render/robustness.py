@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -13,14 +12,12 @@ from matplotlib.ticker import FixedLocator, FuncFormatter
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params
-from pipelines.report.analysis import colours, families, marks, tables, titles
+from pipelines.report.analysis import families, tables
 from pipelines.report.analysis.families import Family
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.tables import Heading
-from pipelines.report.render import charts, fonts
-from pipelines.report.render.charts import Series
-
-_ON_PAPER = {key: "black" if value == charts.INK else value for key, value in charts.THEME.items()}
+from pipelines.report.render import charts
+from pipelines.report.render.charts import Line, Series
 
 
 @dataclass(frozen=True)
@@ -36,7 +33,7 @@ class Curves:
     family: Family
     metric: Heading
     is_gain: bool
-    lines: list[tuple[Sequence[float], Sequence[float], Series]]
+    lines: list[Line]
 
     @property
     def shows(self) -> str:
@@ -50,12 +47,7 @@ class Curves:
 
     def pdf(self) -> bytes:
         """The chart for a paper."""
-        font_families, _ = fonts.families_for("".join(series.label for *_, series in self.lines))
-        file = io.BytesIO()
-        with style.context(["default", _ON_PAPER, fonts.FOR_PDF, {"font.family": font_families}]):
-            figure = self._figure()
-            figure.savefig(file, format="pdf", bbox_inches="tight", metadata={"CreationDate": None})
-        return file.getvalue()
+        return charts.pdf(self._figure, self.lines)
 
     def _figure(self) -> Figure:
         figure, axes = charts.labelled_lines(self.lines)
@@ -91,12 +83,10 @@ def of_suite(params: Params, key: str, cells: Sequence[Cell]) -> list[Curves]:
     """
     suite = params.suites[key]
     own = [cell for cell in cells if cell.applicable and cell.method in suite.methods]
-    entrants = Lineup(params)
-    merged = entrants.merged(own)
-    names = titles.told_apart({cell.method: titles.label(cell, params) for cell in merged})
-    marked = marks.of_rows(entrants, own)
-    styles = charts.series(list(names), set(), colours.of_methods(params), names, marked)
-    merged += [cell for cell in cells if cell.network == "bicubic" and cell.method not in names]
+    styles = charts.series_of(params, own)
+    merged = Lineup(params).merged(own)
+    listed = {cell.method for cell in merged}
+    merged += [cell for cell in cells if cell.network == "bicubic" and cell.method not in listed]
     found: list[Curves] = []
     for corpus in suite.corpora:
         protocol = params.tests.corpora[corpus].protocols[0]
@@ -134,7 +124,7 @@ def curves(
     }
     pairs = [(corpus, name) for _, name in family.of]
     for is_gain, values in (False, scores), (True, gains):
-        lines: list[tuple[Sequence[float], Sequence[float], Series]] = []
+        lines: list[Line] = []
         for series in styles:
             of_method = {x: values.get((series.method, name)) for x, name in family.of}
             points = {x: y for x, y in of_method.items() if y is not None}

@@ -95,7 +95,8 @@ def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(
         "seem_basicvsr_only_bi",
         "basicvsr_bi",
     )
-    assert one.level == ("basicvsr_bi", "basicvsr_plusplus_metasr")
+    # Bicubic is behind with p = 0.024, which does not suffice among six pairs of methods.
+    assert one.level == ("basicvsr_bi", "basicvsr_plusplus_metasr", "bicubic")
     expected = ttest_rel((21.4, 24.8, 23.1), (20.0, 24.0, 22.0)).confidence_interval(0.95)
     assert one.best.gain is not None
     assert (one.best.gain.low, one.best.gain.high) == pytest.approx((expected.low, expected.high))
@@ -106,10 +107,11 @@ def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(
         "BasicVSR with SEEM (miniature, reconstruction), run as seem_basicvsr_only_bi, "
         f"is best on parallax · bi_x2 with 23.10 dB, +1.10 ± {half:.2f} dB over bicubic, "
         f"at {facts.duration(timing.seconds_per_frame)} per frame; "
-        "its lead over basicvsr_bi and basicvsr_plusplus_metasr is not significant."
+        "its lead over basicvsr_bi, basicvsr_plusplus_metasr and bicubic is not significant. "
+        f"{one.outlook()}"
     )
     same = sum(each.best.method == one.best.method for each in found)
-    assert answer.sentence(found).endswith(f" It is best on {same} of 8 pairs.")
+    assert f" It is best on {same} of 8 pairs." in answer.sentence(found)
 
 
 def test_the_best_is_held_against_all_others_not_only_the_next(
@@ -118,6 +120,7 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     """The next method is 0.10 dB behind on every clip, the third one 0.12 dB, but better on one of
     them.
     """
+    psnr(tmp_path / "results", "bicubic", "bi_x2", (20.4, 23.8, 22.1))
     psnr(tmp_path / "results", "basicvsr_bi", "bi_x2", (21.3, 24.7, 23.0))
     psnr(tmp_path / "results", "basicvsr_plusplus_metasr", "bi_x2", (20.8, 25.1, 23.04))
     (one,) = answer.answers(
@@ -128,9 +131,7 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     )
     assert one.second.method == "basicvsr_bi" and one.second.behind is not None
     assert one.second.behind.verdict == "worse" and one.level == ("basicvsr_plusplus_metasr",)
-    assert answer.sentence([one]).endswith(
-        "; its lead over basicvsr_plusplus_metasr is not significant."
-    )
+    assert "; its lead over basicvsr_plusplus_metasr is not significant." in answer.sentence([one])
     console = Console(file=io.StringIO(), width=80)
     console.print(rankings.terminal([one], 80))
     table = console.file.getvalue().partition("The best methods")[2]
@@ -138,9 +139,8 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     assert rows[4][:3] == ["worse", "basicvsr_bi", "23.00"]
     assert rows[5] == ["maybe", "equal", "basicvsr_plusplus_metasr"]
     near = replace(one, ranked=one.ranked[:1] + one.ranked[2:3] * 6)
-    assert answer.sentence([near]).endswith(
-        "basicvsr_plusplus_metasr and 3 more is not significant."
-    )
+    named = answer.sentence([near]).partition("is not significant")[0]
+    assert named.count("basicvsr_plusplus_metasr") == 6
 
 
 def test_a_large_gap_on_two_clips_says_why_it_is_not_significant(params, cells):

@@ -7,13 +7,15 @@ import subprocess
 import numpy as np
 import pytest
 
-from pipelines.report.analysis import summary, tables
+from pipelines.report.analysis import progress, summary, tables
+from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.titles import Label, told_apart
-from pipelines.report.render import latex, robustness
+from pipelines.report.render import charts, latex, learning_curves, robustness
 from tests.pipelines.report.test_lineup import BASE, LPIPS, comparison, score
+from tests.pipelines.report.test_progress import RISING, SEARCH, write_record
 
 CRFS = ["crf15_x4", "crf25_x4", "crf35_x4"]
-DEGRADATIONS = ["bi_x4", "bd_x4", "aniso_x4", "crf25_x4", "crf15_x4", "crf35_x4"]
+DEGRADATIONS = ["bi_x4", "bd_x4", "aniso_x4", "crf25_x4", "crf15_x4", "crf35_x4", "bi_x4_t2"]
 METHODS = ["basicvsr", "ada_vsr", {"method": "edvr", "title": "Ours & co"}]
 
 
@@ -34,33 +36,57 @@ def one_seed(tmp_path_factory):
     return scored(tmp_path_factory.mktemp("paper"), [0])
 
 
-def test_a_divided_table_has_each_value_once_under_its_metric(one_seed):
+def test_each_metric_has_one_table_with_all_of_its_values(one_seed):
     text = latex.latex(tables.suite(one_seed[0], "papers", one_seed[1]))
     labels = re.findall(r"\\label\{(.*)\}", text)
-    assert labels[0] == "tab:papers" and len(set(labels)) == len(labels) > 1
+    assert labels[0] == "tab:papers" and len(set(labels)) == len(labels) == 3
     by_metric = {"PSNR": [], "SSIM": [], "LPIPS": []}
-    for table in text.split(r"\begin{table}")[1:]:
+    for table in text.split(r"\begin{table*}")[1:]:
         (metric,) = (name for name in by_metric if name in table)
         (ours,) = (line for line in table.splitlines() if r"Ours \& co$^\mathrm{m}$ &" in line)
         by_metric[metric] += map(float, re.findall(r"\d+\.\d+", ours))
-    by_crf = [0, 1, 2, 4, 3, 5]
-    assert by_metric["PSNR"] == pytest.approx(BASE.mean() + 0.3 + np.array(by_crf))
-    assert by_metric["LPIPS"] == [0.25] * 6 and len(by_metric["SSIM"]) == 6
+    assert by_metric["PSNR"] == pytest.approx(BASE.mean() + 0.3 + np.arange(7))
+    assert by_metric["LPIPS"] == [0.25] * 7 and len(by_metric["SSIM"]) == 7
+    assert text.count("With one seed of a method, no lead") == 3
     assert r"papers\_" not in text and r"\_x4" not in text
 
 
+@pytest.mark.parametrize(
+    ("second", "said"), [(0.5, "leads all other ranked ones significantly"), (2.0, "marks the")]
+)
+def test_the_caption_says_what_is_significant(tmp_path, second, said):
+    params = comparison(tmp_path, degradations=["bi_x4"], seeds=[0, 1, 2])
+    params.suites["papers"] = params.suites["papers"].model_copy(update={"metrics": ["psnr"]})
+    leads = {"basicvsr": 2.05, "edvr": second, "rdg": 0}
+    given = {name: leads[each.method] + 0.02 * each.seed for name, each in params.compared.items()}
+    text = latex.latex(tables.suite(params, "papers", score(tmp_path, params, given)))
+    assert said in text and "Bonferroni" in text
+    tied = re.findall(r"^ +(\w+)[^&]*&[^&]*\\approx", text, re.MULTILINE)
+    assert tied == ["EDVR"] * (second == 2.0)
+
+
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs pdflatex with booktabs")
-@pytest.mark.parametrize("seeds", [[0], [0, 1]])
-def test_no_table_is_wider_than_the_text_of_an_article(tmp_path, seeds):
-    params, cells = scored(tmp_path, seeds)
+def test_tables_and_curves_fit_a_page_of_two_columns(tmp_path):
+    params, cells = scored(tmp_path, [0, 1])
+    for name in params.compared:
+        write_record(tmp_path, name, RISING, neighbours_gain=0.0, search=SEARCH)
+    cells = progress.marked(cells, params)
     table = tables.suite(params, "papers", cells)
     trained = summary.how_trained(params, cells, summary.summaries(params, cells))
     body = latex.latex(table) + latex.how_trained(table, trained)
-    preamble = r"\documentclass{article}\usepackage{booktabs}\begin{document}"
+    trainings, _ = learning_curves.read(params, cells)
+    styles = charts.series_of(params, cells)
+    (curve,) = learning_curves.of_results(Lineup(params), cells, trainings, styles)
+    (tmp_path / "curve.pdf").write_bytes(curve.pdf())
+    body += r"\begin{figure}\includegraphics[width=\linewidth]{curve}\end{figure}"
+    # No table may need to shrink.
+    preamble = r"\documentclass[twocolumn]{article}\usepackage{booktabs,graphicx}"
+    preamble += r"\renewcommand{\resizebox}[3]{#3}\begin{document}"
     (tmp_path / "paper.tex").write_text(f"{preamble}\n{body}\\end{{document}}\n")
     command = ["pdflatex", "-halt-on-error", "-no-shell-escape", "paper.tex"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
-    assert "Overfull" not in done.stdout and "multiply defined" not in done.stdout
+    assert not re.search("Overfull|multiply defined|Float too large", done.stdout)
 
 
 def test_a_title_changes_no_stage(tmp_path):

@@ -10,7 +10,7 @@ from pipelines import api
 from pipelines.evaluation.results import DIVERGED, SEED_DIVERGED
 from pipelines.report.analysis import marks, tables
 from pipelines.report.analysis.lineup import Lineup
-from pipelines.report.render import charts, dvc_metrics, robustness
+from pipelines.report.render import charts, dvc_metrics, learning_curves, robustness
 from pipelines.runtime import failed_seeds
 from pipelines.runtime.reuse import freshness
 from pipelines.training import tasks
@@ -97,7 +97,8 @@ def test_a_chart_explains_its_marks(study, chart):
         points = tables.on_pair(entrants.merged(cells), pair)
         svg = charts.quality_against_cost(pair, points, styles, "parameters", "chart")
     elif chart == "validation":
-        svg = charts.validation(dict.fromkeys(names, CURVE), styles, "chart")
+        (drawn,) = learning_curves.of_results(entrants, cells, dict.fromkeys(names, CURVE), styles)
+        svg = drawn.svg("chart")
     else:
         svg = robustness.of_suite(params, "papers", cells)[0].svg("chart")
     said = words(svg)

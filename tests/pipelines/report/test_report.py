@@ -27,7 +27,7 @@ from pipelines.evaluation import same_frames
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import facts, overview, tables
 from pipelines.report.analysis.lineup import Lineup
-from pipelines.report.render import charts, formats, latex, page
+from pipelines.report.render import charts, formats, latex, learning_curves, page
 from pipelines.report.render.markdown_text import escape
 from pipelines.report.render.versions import versions
 from pipelines.support.errors import VSRError
@@ -582,7 +582,7 @@ def test_a_curve_on_test_clips_is_not_called_validation(tmp_path: Path) -> None:
     curves = {"basicvsr_bi": {1: {"test/psnr": 20.0}, 2: {"test/psnr": 21.0}}}
     cells = reading.load(fabricated.results(tmp_path, {"basicvsr_bi": "basicvsr"}, ["bi_x4"]))
     styles = charts.series(["basicvsr_bi"], set())
-    (chart,) = page._validation_charts(cells, curves, styles)
+    (chart,) = learning_curves.of_results(Lineup(fabricated.params()), cells, curves, styles)
     assert chart.shows == "test PSNR"
 
 

@@ -326,8 +326,8 @@ def test_an_installed_font_supplies_what_the_default_lacks(monkeypatch):
 
 def test_latex_spells_out_symbols_or_says_which_compiler_it_needs():
     assert escape("ΔE₀₀ ≤ 2°, µ² für Α") == (r"$\Delta$E$_0$$_0$ $\leq$ 2$^\circ$, $\mu$$^2$ für A")
-    assert "xelatex" not in latex_layout.floating("a", escape("λ für Łódź"), "l", [])
+    assert "xelatex" not in latex_layout.floating("a", escape("λ für Łódź"), [[]])
     assert (
         "xelatex or lualatex, and a font that has these characters: д街\n"
-        in latex_layout.floating("a", escape("街"), "l", [escape("д")])
+        in latex_layout.floating("a", escape("街"), [[escape("д")]])
     )

@@ -114,7 +114,8 @@ class Entry:
     A missing value is None. `notes` are the numbers of its footnotes. They say why the value is
     missing, or warn that the column is ranked by frames without detail. `difference` is from
     the table's reference method, if it has one. `deviation` is that of the value over the seeds of
-    its row, if there are several.
+    its row, if there are several. `behind` is its difference from the best value of a suite's column,
+    if it is ranked against that.
     """
 
     metric: Heading
@@ -124,6 +125,7 @@ class Entry:
     published: Beside | None = None
     difference: Difference | None = None
     deviation: float | None = None
+    behind: Difference | None = None
 
     @property
     def spread(self) -> str:

@@ -9,8 +9,9 @@ from pipelines.evaluation import flat_frames
 from pipelines.evaluation import metrics as registry
 from pipelines.evaluation.results import Cell, Scores
 from pipelines.params import Params, Suite
-from pipelines.report.analysis import lineup, titles
+from pipelines.report.analysis import lineup, statistics, titles
 from pipelines.report.analysis.lineup import Entrant, Lineup, Outcome
+from pipelines.report.analysis.statistics import Difference
 from pipelines.report.analysis.tables.lookup import pairs_of
 from pipelines.report.analysis.tables.parts import Entry, Heading, Pair, Place, Row, Table, heading
 from pipelines.report.analysis.tables.ranking import rank_scores, unranked_among
@@ -139,13 +140,30 @@ def _ranked(
     warnings = flat_frames.changed_rankings(by_method, [metric.name for metric in metrics])
     ranked = []
     marked = rank_scores(scores, metrics, unranked_among(cells, apart))
+    rivals = [each for each in column if each and each.entrant.name not in references]
+    gaps = {metric.name: _gaps(rivals, pair.protocol, metric) for metric in metrics}
     for outcome, entries in zip(column, marked, strict=True):
         with_spreads = []
         for entry in entries:
             spread = outcome.spread(pair.protocol, entry.metric.name) if outcome else None
-            with_spreads.append(replace(entry, deviation=spread.deviation if spread else None))
+            behind = gaps[entry.metric.name].get(outcome.entrant.name) if outcome else None
+            deviation = spread.deviation if spread else None
+            with_spreads.append(replace(entry, deviation=deviation, behind=behind))
         ranked.append(_Ranked(pair, outcome, tuple(with_spreads), warnings))
     return ranked
+
+
+def _gaps(rivals: Sequence[Outcome], protocol: str, metric: Heading) -> dict[str, Difference]:
+    """The difference of each ranked outcome from the best one, by the name of its entrant."""
+    ranked = lineup.best_first(rivals, protocol, metric.name, metric.higher)
+    gaps = {}
+    for outcome in ranked[1:]:
+        gap = outcome.minus(
+            ranked[0], protocol, metric.name, bool(metric.higher), metric.resolution
+        )
+        if gap:
+            gaps[outcome.entrant.name] = gap.among(statistics.pairs_among(len(ranked)))
+    return gaps
 
 
 def _method_row(

@@ -8,7 +8,8 @@ samples and losses.
 - A network in training is a `Learner` (`learners.py`). `recompute.py` saves memory in its
   backward pass. `ranks.py` keeps the copies of a network equal on several workers.
 - `state.py` writes checkpoints, and `saved_network.py` the finished network.
-- `failures.py` says whether a finished training has failed.
+- `failures.py` says whether a finished training has failed, and `neighbours.py` what it gains from
+  neighbouring frames. `history.py` puts that and the course of the PSNR into the network's record.
 
 The folders follow the course of a training:
 

@@ -28,12 +28,12 @@ from pipelines.support.machine.uploads import gpu_module
 from pipelines.training import failures, ranks
 from pipelines.training.batches.microbatches import Feeder, divide
 from pipelines.training.monitoring import Images, Metrics
+from pipelines.training.neighbours import Neighbours, Score
 from pipelines.training.optimisation.selection import Selection
 from pipelines.training.state import State
 from pipelines.training.steps.log import StepLog
 from pipelines.training.steps.updates import Updates
 from pipelines.training.task_protocol import Task
-from pipelines.training.validation.neighbours import Neighbours, Score
 from pipelines.training.variables import OwnVariables
 
 _VALIDATION_TIMEOUT = timedelta(days=7)

@@ -134,7 +134,7 @@ class Record(TypedDict, total=False):
     """The PSNR on Y of the saved weights, in dB, if the training had validation clips."""
     history: History
     neighbours_gain: float
-    """The dB that the saved weights gain from neighbouring frames, see `validation/neighbours.py`.
+    """The dB that the saved weights gain from neighbouring frames, see `neighbours.py`.
 
     Like `history`, it is measured on validation clips, and is absent without them.
     """

@@ -118,7 +118,9 @@ def test_no_step_is_computed_twice(tmp_path):
     said = project.run("dvc", "repro", "--force", "--single-item", "train@net")
     assert "resuming" not in said and "step 100/100" in said
     assert weights.read_bytes() == continued
-    assert json.loads(weights.with_suffix(".json").read_text())["kept"] == record["kept"]
+    again = json.loads(weights.with_suffix(".json").read_text())
+    assert (again["kept"], again["history"]) == (record["kept"], record["history"])
+    assert record["history"]["psnr"] == [points[n]["validation/psnr"] for n in range(0, 101, 10)]
 
     set_recipe(root, iterations=110, rate=0.02)
     said = project.run("vsr", "repro", "--dry", "train@net")

@@ -212,7 +212,7 @@ class Answer:
 
     def remarks(self) -> list[str]:
         """Sentences that qualify the best method: the budgets, and a better reference."""
-        sentences = [*filter(None, (self.outlook(), *self._unfinished(), self.stability))]
+        sentences = [*filter(None, (*self._unfinished(), self.stability))]
         aspects: dict[str, None] = {}
         for contender in self.ranked:
             aspects |= dict.fromkeys(contender.other_budget)
@@ -538,7 +538,14 @@ def sentence(found: Sequence[Answer]) -> str:
     wins = sum(other.best.entrant.name == best.entrant.name for other in found)
     is_contested = first.second and len(found) > 1
     count = f"It is best on {wins} of {len(found)} pairs." if is_contested else ""
-    sentences = (f"{text}.", count, *first.remarks(), first.advice(), first.undecided())
+    sentences = (
+        f"{text}.",
+        count,
+        first.outlook(),
+        *first.remarks(),
+        first.advice(),
+        first.undecided(),
+    )
     return " ".join(filter(None, sentences))
 
 

@@ -30,13 +30,13 @@ _SAME_PLACE = 0.01
 
 NOT_BEGUN = "has not begun to learn"
 IMPROVING = "still improving"
-IGNORES_NEIGHBOURS = "gains nothing from neighbouring frames"
+IGNORES_NEIGHBOURS = "no gain from neighbours"
 AT_EDGE = "at the edge of its search"
 
 MARKS = {
     NOT_BEGUN: f"it validates less than {_GAIN} dB above bicubic, or above its random initial weights",
     IMPROVING: f"twice the steps would probably add {_GAIN} dB or more",
-    IGNORES_NEIGHBOURS: f"they add less than {_ABOUT_ZERO} dB on the validation clips",
+    IGNORES_NEIGHBOURS: f"the neighbouring frames add less than {_ABOUT_ZERO} dB on the validation clips",
     AT_EDGE: "the best value was the lowest or the highest one tried, so another may be better",
 }
 """The marks, each with its meaning."""

@@ -65,7 +65,9 @@ class Column:
     def advice(self) -> str:
         """Sentences on the best method, and on any faster one or reference to consider instead."""
         ranking = self.ranking
-        sentences = [self._verdict(), *ranking.remarks()]
+        # With one seed, the verdict already says what a study needs first.
+        outlook = "" if ranking.lacks_seeds else ranking.outlook()
+        sentences = [*filter(None, (self._verdict(), outlook)), *ranking.remarks()]
         faster = ranking.recommended
         if faster is not ranking.best:
             sentences.append(

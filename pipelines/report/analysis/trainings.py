@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import fmean
+from typing import Any
 
 from pipelines import weights
 from pipelines.evaluation.results import Cell
@@ -190,7 +191,7 @@ def _search(run: StageRun) -> str:
     choices = []
     for key, chosen in search["chosen"].items():
         text = f"{key} {recipes.value_text(chosen)}"
-        tried = [point["values"].get(key) for point in search["points"]]
+        tried: list[Any] = [point["values"].get(key) for point in search["points"]]
         if all(isinstance(value, int | float) for value in tried):
             text += f" of {min(tried):g} to {max(tried):g}"
         choices.append(text + ", at the edge" * (key in search["at_edge"]))

@@ -101,7 +101,8 @@ def read(params: Params, cells: Sequence[Cell]) -> tuple[dict[str, Points], dict
         Each method's curve over all of its stages, and the content of `FILE`. A stage on other clips
         than the last adds only its steps. A point also has its `seconds`, if those are known.
     """
-    by_method, by_run = {}, {}
+    by_method: dict[str, Points] = {}
+    by_run: dict[str, Points] = {}
     networks = {cell.method: cell for cell in cells if cell.method in params.tested}
     for method, cell in networks.items():
         runs = records.of_result(params, cell)
@@ -148,7 +149,7 @@ def of_results(
     for trained_on, rows in groups.items():
         for split in "validation", "test", "train":
             for against_time in False, True:
-                lines = []
+                lines: list[Line] = []
                 for series in styles:
                     seeds = list(rows.get(series.method, {}).values())
                     if mean := _mean(seeds, f"{split}/psnr", against_time):

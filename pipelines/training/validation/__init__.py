@@ -5,9 +5,6 @@ has restored. `metrics` and `images` turn those comparisons into what is logged.
 
 `by_metric.py` adds the metric that a recipe names as `validate_by`.
 
-`neighbours.py` measures what a network gains from the frames around the one that it restores, and
-`history.py` puts that and the course of the PSNR into the network's record.
-
 `long_clip.py` is a separate test for recurrent networks. It finds out whether their output degrades
 on a clip that is much longer than those of the training.
 

@@ -11,12 +11,11 @@ from pipelines.report.analysis import answer, budgets, gains, progress, records,
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.progress import AT_EDGE, IGNORES_NEIGHBOURS, IMPROVING, NOT_BEGUN
 from pipelines.report.render import charts, learning_curves, page
-from pipelines.training import loop
+from pipelines.training import history, loop
 from pipelines.training.batches.samplers import Degraded
 from pipelines.training.monitoring import curves
 from pipelines.training.optimisation import schedules
 from pipelines.training.restoration import Restoration
-from pipelines.training.validation import history
 from tests.pipelines.report.test_lineup import comparison, experiment, printed, score, written
 from tests.pipelines.training.test_failures import BLURRED, Sharpener, clips
 from tests.support import moving

@@ -12,12 +12,11 @@ from torch.nn import functional as F
 
 import models
 from pipelines import networks, params
-from pipelines.training import loop
+from pipelines.training import history, loop
 from pipelines.training.batches.samplers import Stored
+from pipelines.training.neighbours import Neighbours
 from pipelines.training.restoration import Restoration
 from pipelines.training.state import final_weights
-from pipelines.training.validation import history
-from pipelines.training.validation.neighbours import Neighbours
 from tests.pipelines.training.test_foreign import add, root  # noqa: F401
 from tests.pipelines.training.test_priors_follow import pans  # noqa: F401
 from tests.support import moving

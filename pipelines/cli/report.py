@@ -108,9 +108,11 @@ def show_answers(loaded: Params, cells: list[Cell], root: Path) -> None:
     """Print the verdicts on published figures and claims, the best methods and the report's path."""
     from rich.console import Console
 
+    from pipelines.report.analysis import progress
     from pipelines.report.analysis.claims import findings
     from pipelines.report.render import claims, formats
 
+    cells = progress.marked(cells, loaded)  # after a whole run, they come straight from results/
     formats.show_verdicts(loaded, cells, Console())
     formats.show_answers(loaded, cells, Console())
     if loaded.claims:

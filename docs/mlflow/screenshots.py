@@ -17,7 +17,7 @@ from PIL import Image
 from playwright.sync_api import Browser, Page, sync_playwright
 
 from pipelines.runtime import tracking
-from pipelines.runtime.tracking import views, web
+from pipelines.runtime.tracking import rank_page, views, web
 from pipelines.support.errors import VSRError
 
 OUT = Path(__file__).parent
@@ -90,11 +90,14 @@ def main() -> None:
         new_profile(browser) as page,
     ):
         addresses = web.addresses(server)
-        if not {views.BEST, views.TRAININGS, SUITE} <= addresses.keys():
+        if not {rank_page.NAME, views.TRAININGS, SUITE} <= addresses.keys():
             raise VSRError("MLflow lacks the runs of the demo: run `make demo` first.")
-        visit(page, addresses[views.BEST], ".ag-row")
+        visit(page, addresses[rank_page.NAME], "text=The best methods")
         close_assistant(page)
-        save(page, OUT.with_suffix(".webp"))
+        page.reload()  # MLflow measures the rows of a table only once
+        capture(page, OUT.with_suffix(".webp"))
+        page.get_by_test_id("virtualized-table").get_by_role("link").first.click()
+        capture(page, OUT / "evaluation.webp")
         visit(page, addresses[views.TRAININGS], ".scatterlayer .trace")
         save(page, OUT / "curves.webp")
         visit(page, Path("report/index.html").resolve().as_uri(), "table")

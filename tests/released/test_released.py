@@ -273,7 +273,7 @@ def test_mlflow_ranks_the_runs_that_it_has(release: str, workspace: Path) -> Non
     (workspace / "report").mkdir(exist_ok=True)
     tracked.report(workspace / "report", results.load(workspace / "results"), params.load())
     after = tracking.find_runs(tracked.EVALUATIONS)
-    assert after.keys() == before.keys() and "best-three" in tracking.view_addresses(empty=False)
+    assert after.keys() == before.keys() and "all-results" in tracking.view_addresses(empty=False)
     assert sorted(tags["PSNR rank"] for tags in after.values()) == ["1 of 2", "2 of 2", "reference"]
 
 

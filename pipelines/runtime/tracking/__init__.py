@@ -10,8 +10,10 @@ Read `runs.py` first. The other files, by what they do:
 - one kind of run each: `stage_runs`, `priors`, `claims`, `viewers`, `report_run`
 - models: `models`, `model_files`, `model_download`, `registry`
 - keeping projects and git branches apart: `projects`, `membership`, `aliases`
-- what the stage `report` brings up to date: `mirror`, `rankings`, `rank_page`, `crops`, `curves`
-- MLflow's web interface: `views`, `web`
+- a training's curves and search: `curves`, `curve_layout`, `searches`
+- what the stage `report` brings up to date: `mirror`, `rankings`, `rank_page`, `evaluation_page`,
+  `origins`, `crops`
+- MLflow's web interface: `views`, `links`, `web`
 """
 
 from pipelines.runtime.tracking.connection import check_server_version, preflight, uri

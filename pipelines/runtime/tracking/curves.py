@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pipelines.runtime import tracking
+from pipelines.runtime.tracking import curve_layout
 from pipelines.runtime.tracking.connection import connect, translate_errors
 from pipelines.runtime.tracking.lookup import all_pages
 from pipelines.support.errors import VSRError
@@ -57,10 +58,11 @@ def _download(run: tracking.Run) -> Points:
     points: Points = {}
     with translate_errors(run.uri):
         client = connect(run.uri)
-        for name in client.get_run(run.id).data.metrics:
+        stored = client.get_run(run.id).data
+        for name in stored.metrics:
             for point in client.get_metric_history(run.id, name):
                 points.setdefault(point.step, {})[name] = point.value
-    return points
+    return curve_layout.from_mlflow(points, stored.tags)
 
 
 def recall(root: Path, run_key: str) -> Points:

@@ -89,6 +89,8 @@ def update(report: lineage.Stage, cells: Sequence[Cell], loaded: Params) -> list
                 described = describe(loaded, tags.get("vsr.name", ""))
                 has_trainings |= stage_runs.TRAINED in described
                 run.tag(membership.join(tags, branch) | membership.changed(tags, described))
+                if stage_runs.TRAINED in described:  # this sends only the curves that it lacks
+                    run.curves(curves.recall(report.root, tags[tracking.RUN_KEY]))
             elif tags.get("vsr.name") in shown:
                 changes = membership.leave(tags, branch)
                 if changes and _is_known(records, experiment, tags):

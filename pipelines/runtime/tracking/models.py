@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import logging
 import os
 import tempfile
@@ -11,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
-from pipelines.runtime.tracking import model_files, projects
+from pipelines.runtime.tracking import curve_layout, model_files, projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
@@ -40,6 +41,8 @@ PATH = "vsr.model.path"
 SHA256 = "vsr.model.sha256"
 EXTERNAL = "mlflow.model.isExternal"
 """The tag of a model that has no files."""
+_VERSIONS = "mlflow.modelVersions"
+"""The tag from which a model's page learns of its registered versions."""
 
 
 def register_model(
@@ -101,8 +104,24 @@ def _register(run: Run, name: str, path: str, sha256: str, registered: str | Non
                     model_id=model_id,
                     await_creation_for=0,  # it is ready at once, and waiting prints a line
                 )
+            _name_versions(client, run.id, model_id)
         # These tags mark the steps above as done, so they come last.
         log_texts(client, run.id, {}, {**tags, ID: model_id})
+
+
+def _name_versions(client: MlflowClient, run_id: str, model_id: str) -> None:
+    """Tell a model its registered versions, without which its page says "Not registered".
+
+    MLflow's server does that by itself, but a client that writes to a database does not.
+    """
+    if _VERSIONS in client.get_logged_model(model_id).tags:
+        return
+    versions = []
+    for version in client.search_model_versions(f"run_id = '{run_id}'"):
+        if version.source == f"models:/{model_id}":
+            versions.append({"name": version.name, "version": version.version})
+    if versions:
+        client.set_logged_model_tags(model_id, {_VERSIONS: json.dumps(versions)})
 
 
 def _unfinished_model(
@@ -133,12 +152,15 @@ def upload(run: Run, model_id: str) -> bool:
     with translate_errors(run.uri):
         client = connect(run.uri)
         model = if_exists(client.get_logged_model, model_id)
-        if model is not None and EXTERNAL in model.tags:
+        if model is None:
+            return False
+        _name_versions(client, run.id, model_id)
+        if EXTERNAL in model.tags:
             if not model.params:
                 _link_training(client, client.get_run(run.id), model_id)
             with unless_too_large(f"the model {model.name}"):
                 _upload(client, run, model_id)
-    return model is not None
+    return True
 
 
 def _upload(client: MlflowClient, run: Run, model_id: str) -> None:
@@ -164,12 +186,13 @@ def link_evaluation(run: Run, model_id: str, dataset: str) -> None:
     """Link the evaluation `run` to the model that it tested, so the model's page shows its scores.
 
     `dataset` is the name of the run's input under which the scores are shown, such as
-    `data/lr/vid4/bi_x4`.
+    `data/lr/vid4/bi_x4`. The model does not become an input of the run: MLflow looks for such a
+    model only in the run's own experiment, and its page would say "No models found".
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
     """
-    from mlflow.entities import LoggedModelInput, Metric, RunTag
+    from mlflow.entities import Metric, RunTag
 
     with translate_errors(run.uri):
         client = connect(run.uri)
@@ -187,8 +210,6 @@ def link_evaluation(run: Run, model_id: str, dataset: str) -> None:
             for point in stored.data.to_proto().metrics
             if not point.key.startswith("cost/") and not point.key.endswith("/lossless_frames")
         ]
-        if all(each.model_id != model_id for each in stored.inputs.model_inputs or ()):
-            client.log_inputs(run.id, models=[LoggedModelInput(model_id)])
         client.log_batch(run.id, metrics=scores, tags=[RunTag(ID, model_id)])
 
 
@@ -198,7 +219,7 @@ def _link_training(client: MlflowClient, run: entities.Run, model_id: str) -> No
 
     outputs = run.outputs.model_outputs if run.outputs else []
     if all(output.model_id != model_id for output in outputs):
-        step = int(run.data.tags.get("vsr.kept_step", 0))
+        step = curve_layout.steps_before(run.data.tags) + int(run.data.tags.get("vsr.kept_step", 0))
         client.log_outputs(run.info.run_id, [LoggedModelOutput(model_id, step)])
     if run.data.params:
         client.log_model_params(model_id, run.data.params)

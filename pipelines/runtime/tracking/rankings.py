@@ -4,8 +4,8 @@ Each evaluation gets its gain over bicubic and its rank twice: as metrics for ch
 and as tags in words for the table, where MLflow would print every digit of a metric and no unit.
 Further tags say how its network was trained.
 
-Every seed of a method is a run, and all have the gain and the rank of their mean. The views of the
-best methods and of suites show only the first.
+Every seed of a method is a run, and all have the gain and the rank of their mean. The views of
+suites show only the first.
 """
 
 from __future__ import annotations
@@ -15,19 +15,28 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product
+from statistics import fmean
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params, Suite
 from pipelines.report.analysis import answer, gains, summary, tables, titles, trainings
 from pipelines.report.analysis.gains import Gain
 from pipelines.report.analysis.lineup import Lineup
-from pipelines.runtime import tracking
+from pipelines.runtime import branches, tracking
 from pipelines.runtime.branches import Branch
-from pipelines.runtime.tracking import crops, membership, model_registry, rank_page, views
+from pipelines.runtime.tracking import (
+    crops,
+    membership,
+    model_registry,
+    rank_page,
+    searches,
+    views,
+)
 from pipelines.runtime.tracking.aliases import SuiteAlias
 from pipelines.runtime.tracking.encoding import valid_key
+from pipelines.runtime.tracking.links import Links
+from pipelines.runtime.tracking.origins import Origin
 from pipelines.runtime.tracking.stage_runs import (
-    COLOUR,
     EVALUATIONS,
     TITLE,
     appearance,
@@ -50,17 +59,17 @@ CAVEAT = "Caveat"
 SEEDS, NOTE = "Seeds", "Note"
 """The tags with the number of seeds behind a gain, and with how a method differs from its paper."""
 
-_TRAINING_WIDTHS = dict(zip(trainings.COLUMNS, (170, 110, 150, 200, 100, 110), strict=True))
-"""The tags that say how a network was trained, each with the width of its column in pixels."""
+NEIGHBOURS = "From neighbours"
+"""The tag with the gain from neighbouring frames in words, as a mean over the seeds."""
+
+_WIDER = {"Initial checkpoint": 170, "Samples": 150, "Losses": 200}
+"""The width in pixels of those `trainings.COLUMNS` that need more than the others."""
 
 _ROW = "vsr.row."
 """Before a view's name, the tag with a run's position in it. MLflow sorts by only one key."""
 
 _UNRANKED = "reference"
 """What stands in place of the rank of a row that stands apart."""
-
-_PODIUM = 3
-"""The lowest rank in the view `views.BEST`. Five degradations then fill one screen."""
 
 Key = tuple[str, str, str]
 """The (method, corpus, degradation) of a result."""
@@ -76,21 +85,31 @@ class _Table:
     rows: Sequence[Key]
 
 
+@dataclass(frozen=True)
+class _Evaluation:
+    """A result, the `tags` that its run got here, and the address of its `page`."""
+
+    cell: Cell
+    tags: membership.Changes
+    page: str
+
+
 def update(
-    report: tracking.Run,
     runs: Sequence[tuple[tracking.Run, Mapping[str, str]]],
     cells: Sequence[Cell],
+    origins: Mapping[str, Origin],
     params: Params,
-    branch: Branch,
+    report_page: str,
 ) -> None:
-    """Give each evaluation its labels, colour, gain, rank and crop, and save the views.
+    """Give each evaluation its labels, colour, gain and rank, and save the views and the ranking.
 
-    Only what has changed is sent to MLflow.
+    Only the tags and metrics that have changed are sent to MLflow.
 
     Args:
-        report: the run that gets the page of ranks.
-        runs: the evaluations of this git branch, with their tags.
+        runs: the evaluations of this git branch, one or more, with their tags.
         cells: the results, from `same_frames.current`.
+        origins: those of the results' networks, by name.
+        report_page: the address of the report in MLflow.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
@@ -98,14 +117,17 @@ def update(
     results = {_key(cell): cell for cell in cells if cell.applicable}
     if not results:
         return
+    branch = branches.current()
     ranking_metrics = dict.fromkeys(["psnr", *(each.metrics[0] for each in params.suites.values())])
     standings = {metric: gains.of_cells(params, cells, metric) for metric in ranking_metrics}
     entrants = Lineup(params)
     shown = _tables(results, standings, entrants, branch)
     trained = summary.how_trained(params, cells, summary.summaries(params, cells))
     how_trained = {row.entrant.name: row for row in trained}
+    neighbours = _neighbours_gains(list(results), origins, entrants)
 
-    described: dict[Key, membership.Changes] = {}
+    links = Links.of(EVALUATIONS)
+    evaluations: dict[Key, _Evaluation] = {}
     for run, tags in runs:
         key = tags["vsr.name"], tags["vsr.corpus"], tags["vsr.degradation"]
         if key not in results:
@@ -122,43 +144,103 @@ def update(
         seeds = max((each[key].seeds for each in standings.values() if key in each), default=1)
         wanted[SEEDS] = f"mean of {seeds}" if seeds > 1 else None
         wanted[CAVEAT] = "; ".join(tables.caveats_of(cell)) or None
-        wanted.update(crops.log(run, tags, cell))
+        wanted[NEIGHBOURS] = neighbours.get(key, tags.get(NEIGHBOURS))
         run.tag(membership.changed(tags, wanted))
-        described[key] = wanted
-    rankings = []
+        evaluations[key] = _Evaluation(cell, wanted, links.run(run.id))
+
     for name, table in shown.items():
-        standing = standings[table.metrics[0]]
-        views.save_view(EVALUATIONS, name, _view(name, table, results, standing, entrants))
-        rankings.append(_ranking(name, table, standing, described))
-    in_order = [rankings[0], *rankings[2:], rankings[1]]  # all results come last
-    rank_page.log(report, in_order, answer.unranked(params, cells))
+        view = _view(name, table, results, standings[table.metrics[0]], entrants, origins)
+        views.save_view(EVALUATIONS, name, view)
+    addresses = views.view_addresses(empty=False)
+    others = {"Report": report_page}
+    for name in (*shown, views.name_on(views.TRAININGS, branch)):
+        if name in addresses:
+            others[name] = addresses[name]
+    rankings = _rankings(shown, standings, evaluations, entrants)
+    rank_page.log(rankings, answer.unranked(params, cells), others)
 
 
-def _ranking(
-    name: str,
-    table: _Table,
-    standing: Mapping[Key, Gain],
-    described: Mapping[Key, membership.Changes],
-) -> rank_page.Ranking:
-    """A view's rows for the page of ranks, in the words of the tags that `described` has."""
-    metric = table.metrics[0]
-    rows: dict[str, list[rank_page.Row]] = {}
-    for key in table.rows:
-        if key not in standing or key not in described:
-            continue
-        method, corpus, degradation = key
-        tags = described[key]
-        row = rank_page.Row(
-            run=f"{method} {degradation}",
-            rank=tags[_rank_tag(metric)] or "",
-            method=tags.get(TITLE) or method,
-            gain=tags[_gain_tag(metric)] or "",
-            value=standing[key].over_reference or 0.0,
-            colour=tags.get(COLOUR) or "grey",
-            budget=(tags.get(BUDGET) or "") if standing[key].rank else "",
-        )
-        rows.setdefault(f"{corpus}: {tags[DEGRADATION]}", []).append(row)
-    return rank_page.Ranking(name, table.title, _gain_tag(metric), rows)
+def _by_row(keys: Sequence[Key], entrants: Lineup) -> list[list[Key]]:
+    """Group the results into rows, in their order: the seeds of a method on one test pair."""
+    rows: dict[Key, list[Key]] = {}
+    for key in keys:
+        if key[0] in entrants.params.tested:
+            rows.setdefault((entrants[key[0]].name, *key[1:]), []).append(key)
+    return list(rows.values())
+
+
+def _neighbours_gains(
+    keys: Sequence[Key], origins: Mapping[str, Origin], entrants: Lineup
+) -> dict[Key, str]:
+    """The value of the tag `NEIGHBOURS` for each result whose row has it for all of its seeds."""
+    words: dict[Key, str] = {}
+    for seeds in _by_row(keys, entrants):
+        records = [origins[method].record for method, _, _ in seeds]
+        values = [record["neighbours_gain"] for record in records if "neighbours_gain" in record]
+        if len(values) == len(seeds):
+            words |= dict.fromkeys(seeds, f"{fmean(values):+.2f} dB")
+    return words
+
+
+def _rankings(
+    shown: Mapping[str, _Table],
+    standings: Mapping[str, Mapping[Key, Gain]],
+    evaluations: Mapping[Key, _Evaluation],
+    entrants: Lineup,
+) -> list[rank_page.Ranking]:
+    """The content of the page: one ranking for each metric by which a view ranks."""
+    params = entrants.params
+    labels = {}
+    for key in _first_seeds(list(evaluations), entrants):
+        labels[entrants[key[0]].name] = titles.label(evaluations[key].cell, params)
+    names = titles.told_apart(labels)
+    pairs_by_metric: dict[str, dict[tuple[str, str], None]] = {}
+    for table in shown.values():
+        pairs = pairs_by_metric.setdefault(table.metrics[0], {})
+        pairs |= dict.fromkeys(key[1:] for key in table.rows)
+    has_corpora = len({corpus for _, corpus, _ in evaluations}) > 1
+
+    rankings = []
+    for metric, pairs in pairs_by_metric.items():
+        standing = standings[metric]
+        rows: dict[str, list[rank_page.Row]] = {}
+        for pair in pairs:
+            keys = _ordered(list(evaluations), [pair], standing)
+            if not keys:
+                continue
+            title = _pair_title(params, pair, has_corpora, standing.get(keys[0]))
+            rows[title] = []
+            for seeds in _by_row(keys, entrants):
+                name = names[entrants[seeds[0][0]].name]
+                of_seeds = [evaluations[key] for key in seeds]
+                rows[title].append(_page_row(name, of_seeds, metric, standing.get(seeds[0])))
+        rankings.append(rank_page.Ranking(_gain_tag(metric), rows))
+    return rankings
+
+
+def _pair_title(params: Params, pair: tuple[str, str], has_corpora: bool, best: Gain | None) -> str:
+    """A (corpus, degradation) in words, with what its gains are over unless that is bicubic."""
+    corpus, degradation = pair
+    title = titles.with_key(titles.of_degradation(params, degradation), degradation)
+    if best and best.reference_name not in (None, "bicubic"):
+        title += f", over {best.reference_name}"
+    return f"{corpus}: {title}" if has_corpora else title
+
+
+def _page_row(
+    name: str, seeds: Sequence[_Evaluation], metric: str, gain: Gain | None
+) -> rank_page.Row:
+    """A row of the page, with the remarks of its first seed's tags."""
+    tags = seeds[0].tags
+    size = titles.MINIATURE if tags[MINIATURE] == "yes" else None
+    return rank_page.Row(
+        rank=gain.rank if gain else None,
+        name=name,
+        runs=[seed.page for seed in seeds],
+        gain=_in_words(gain, metric, _key(seeds[0].cell)) if gain else "",
+        neighbours=tags[NEIGHBOURS] or "",
+        remarks=[remark for remark in (size, tags.get(BUDGET), tags[CAVEAT]) if remark],
+    )
 
 
 def _training_tags(row: trainings.Row | None) -> membership.Changes:
@@ -181,28 +263,16 @@ def _tables(
     entrants: Lineup,
     branch: Branch,
 ) -> dict[str, _Table]:
-    """The content of each view by its name: the best methods, all results, and every suite."""
+    """The content of each view by its name: all results, and every suite."""
     params = entrants.params
     # Footage without ground truth has no PSNR, and is ranked by a suite's metric.
     metric = next((name for name, standing in standings.items() if standing), "psnr")
     standing = standings[metric]
     pairs = [(pair.corpus, pair.degradation) for pair in tables.tested_pairs(params)]
     everything = _ordered(list(results), pairs, standing)
-    best = []
-    for row in _first_seeds(everything, entrants):
-        rank = standing[row].rank if row in standing else None
-        if rank is not None and rank <= _PODIUM:
-            best.append(row)
 
     on_branch = views.having(membership.tag_of(branch.name))
-    best_name = views.name_on(views.BEST, branch)
     shown = {
-        best_name: _Table(
-            "The three best methods under each degradation",
-            f"{views.having(_ROW + best_name)} AND {on_branch}",
-            [metric],
-            best or everything,
-        ),
         views.name_on(views.EVERYTHING, branch): _Table(
             "All methods under each degradation", on_branch, [metric], everything
         ),
@@ -218,11 +288,7 @@ def _tables(
 
 def _first_seeds(keys: Sequence[Key], entrants: Lineup) -> list[Key]:
     """Keep one result of each entrant on each test pair: the first among `keys`."""
-    first: dict[Key, Key] = {}
-    for key in keys:
-        if key[0] in entrants.params.tested:
-            first.setdefault((entrants[key[0]].name, *key[1:]), key)
-    return list(first.values())
+    return [seeds[0] for seeds in _by_row(keys, entrants)]
 
 
 def _rows_of_suite(
@@ -271,6 +337,18 @@ def _label(metric: str) -> str:
     return valid_key(re.sub(r"[()]", "", tables.heading(metric).label))
 
 
+def _in_words(gain: Gain, metric: str, key: Key) -> str:
+    """The gain of the result `key`, such as `+0.87 ± 0.02 dB`; its score if there is no reference."""
+    if gain.reference == key[0]:
+        return "the reference"
+    heading = tables.heading(metric)
+    figure = f"scores {heading.write(gain.value)}"
+    if gain.over_reference is not None:
+        figure = f"{gain.over_reference:+.{heading.decimals}f}"
+    spread = "" if gain.deviation is None else f" ± {heading.write(gain.deviation)}"
+    return f"{figure}{spread} {heading.unit}".strip()
+
+
 def _log_standing(
     run: tracking.Run, tags: Mapping[str, str], metric: str, key: Key, standing: Mapping[Key, Gain]
 ) -> membership.Changes:
@@ -291,12 +369,8 @@ def _log_standing(
         words[rank_tag] = f"{gain.rank} of {gain.rivals}"
         values[f"rank/{metric}"] = gain.rank
     if gain and gain.over_reference is not None:
-        heading = tables.heading(metric)
-        spread = "" if gain.deviation is None else f" ± {heading.write(gain.deviation)}"
-        text = f"{gain.over_reference:+.{heading.decimals}f}{spread} {heading.unit}".strip()
-        if gain.reference == key[0]:
-            text = "the reference"
-        elif gain.reference_name != "bicubic":
+        text = _in_words(gain, metric, key)
+        if gain.reference != key[0] and gain.reference_name != "bicubic":
             text += f" over {gain.reference_name}"
         words[gain_tag] = text
         values[f"gain/{metric}"] = gain.over_reference
@@ -311,6 +385,7 @@ def _view(
     results: Mapping[Key, Cell],
     standing: Mapping[Key, Gain],
     entrants: Lineup,
+    origins: Mapping[str, Origin],
 ) -> View:
     """Lay out a view. Its first columns fit a window of 1280 pixels beside MLflow's assistant."""
     params = entrants.params
@@ -332,6 +407,9 @@ def _view(
         views.tag(_gain_tag(lead)): 128 + wider,
         views.tag(MINIATURE): 76,
     }
+    records = [origins[method].record for method, _, _ in table.rows]
+    if any("neighbours_gain" in record for record in records):
+        columns[views.tag(NEIGHBOURS)] = 120
     if any(tables.caveats_of(results[key]) for key in table.rows):
         columns[views.tag(CAVEAT)] = 280
     if any(standing[key].seeds > 1 for key in table.rows if key in standing):
@@ -339,7 +417,9 @@ def _view(
     shown = entrants.entrants(key[0] for key in table.rows if key[0] in params.tested)
     if any(entrant.is_trained for entrant in shown):
         columns[views.tag(BUDGET)] = 150
-        columns |= {views.tag(name): width for name, width in _TRAINING_WIDTHS.items()}
+        columns |= {views.tag(name): _WIDER.get(name, 110) for name in trainings.COLUMNS}
+    if any("search" in record for record in records):
+        columns |= {views.tag(searches.CHOSEN): 140, views.tag(searches.AT_EDGE): 110}
     if any(entrant.note for entrant in shown):
         columns[views.tag(NOTE)] = 280
     for metric in (*scores, "cost/parameters", f"gain/{lead}"):
@@ -351,9 +431,12 @@ def _view(
     if heading.higher is False:
         gain_title += ", lower is better"
     bars_height = min(max(360, 150 + 22 * len(table.rows)), 900)
-    pictures = dict.fromkeys(crops.name(results[key]) for key in table.rows)
+    pictures: dict[str, None] = {}
+    for key in table.rows:
+        if folder := crops.folder_of(results[key]):
+            pictures[crops.name(results[key], folder)] = None
     of_gains = Section(f"{gain_title}: {table.title}", [views.bars(f"gain/{lead}")], bars_height)
-    of_crops = Section("The same crop", [views.images(each) for each in pictures if each], 620)
+    of_crops = Section("The same crop", [views.images(each) for each in pictures], 620)
     of_scores = Section("Scores", [views.bars(score) for score in scores], bars_height)
     of_sizes = Section(
         "Score against size", [views.scatter("cost/parameters", each) for each in scores[:1]]

@@ -12,17 +12,19 @@ from pipelines.evaluation.same_frames import current
 from pipelines.params import Params, workspace
 from pipelines.runtime import branches, experiments, tracking
 from pipelines.runtime.branches import Branch
-from pipelines.runtime.tracking import membership, model_registry, models
-from pipelines.runtime.tracking.rank_page import REPORTS
+from pipelines.runtime.tracking import membership, model_registry, models, origins, searches
+from pipelines.runtime.tracking.links import Links
 from pipelines.runtime.tracking.stage_runs import EVALUATIONS, METHODS, cost_metrics, suite_tag
 from pipelines.support import layout
+
+REPORTS = "vsr/reports"
 
 
 def report(folder: Path, cells: list[Cell], params: Params) -> None:
     """Log the report to MLflow, and bring the other runs up to date with it.
 
-    This updates the suite tags of trainings and evaluations, the costs, verdicts and ranks of
-    evaluations, the scores of models, the saved views, and the alias of each suite's best network.
+    This updates the suite tags of trainings and evaluations, the costs, verdicts, pages and ranks
+    of evaluations, the scores of models, the saved views, and the alias of each suite's best network.
     Reports whose results differ only in timing share one run.
 
     Args:
@@ -33,7 +35,8 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     Raises:
         VSRError: MLflow does not answer, or rejects the run.
     """
-    from pipelines.runtime.tracking import rankings  # slow to import; only this stage needs it
+    # These are slow to import, and only this stage needs them.
+    from pipelines.runtime.tracking import evaluation_page, rankings
 
     measured = [cell.model_dump(mode="json", exclude={"timing", "folder"}) for cell in cells]
     identity = json.dumps(
@@ -53,15 +56,22 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     model_ids = model_registry.update(cells, params)
     cells = current(cells)
     branch = branches.current()
+    origin_of = origins.of_results(cells, params, model_ids)
     for trained, tags in _runs_of(cells, METHODS, tracking.RUN_KEY):
-        trained.tag(membership.join(tags, branch, suite_tag(params, tags["vsr.name"])))
+        changes = membership.join(tags, branch, suite_tag(params, tags["vsr.name"]))
+        origin = origin_of.get(tags["vsr.name"])
+        if origin and origin.record:  # a wider search may have chosen the same values
+            changes |= membership.changed(tags, searches.tags(origin.record.get("search")))
+        trained.tag(changes)
     evaluations = _runs_of(cells, EVALUATIONS, "vsr.network")
     evaluations = [(each, tags) for each, tags in evaluations if membership.is_member(tags, branch)]
     verdicts = _verdicts(run, cells, params)
     _update_evaluations(evaluations, cells, params, branch, model_ids, verdicts)
     # A queued experiment replaces no result, so it must not change the ranks of the workspace's.
-    if not experiments.is_copy(workspace()):
-        rankings.update(run, evaluations, cells, params, branch)
+    if evaluations and not experiments.is_copy(workspace()):
+        evaluation_page.update(evaluations, cells, origin_of)
+        report_page = Links.of(REPORTS).artifact(run.id, "index.html")
+        rankings.update(evaluations, cells, origin_of, params, report_page)
     run.finish("FINISHED")
     earlier_reports = tracking.find_runs(REPORTS)
     earlier_reports.pop(run, None)

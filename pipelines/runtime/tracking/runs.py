@@ -20,7 +20,7 @@ from PIL import Image
 
 from pipelines import params as workspace_params
 from pipelines.runtime import branches, experiments
-from pipelines.runtime.tracking import membership, projects
+from pipelines.runtime.tracking import curve_layout, membership, projects
 from pipelines.runtime.tracking.connection import (
     connect,
     exclusive,
@@ -79,6 +79,8 @@ class _Definition:
         if matches:
             run = matches[0]
             client.update_run(run.info.run_id, status="RUNNING", name=self.name)
+            # The points that the run has cannot move, so later ones must be shifted like them.
+            changes.pop(curve_layout.STEPS_BEFORE, None)
         else:
             run = client.create_run(experiment, tags=changes, run_name=self.name)
         run_id = run.info.run_id
@@ -210,7 +212,7 @@ class Run:
 
         A point is skipped if the run already has that metric at the same or a later step, so a
         resumed training logs nothing twice. An infinite PSNR is logged as 100 dB, and any other
-        infinity as NaN.
+        infinity as NaN. `curve_layout` says where a training's points are placed.
 
         Raises:
             VSRError: MLflow does not answer or reports an error.
@@ -219,11 +221,10 @@ class Run:
 
         now = int(time.time() * 1000)
         with self._connect() as client:
-            reached = {
-                point.key: point.step for point in client.get_run(self.id).data.to_proto().metrics
-            }
+            stored = client.get_run(self.id).data
+            reached = {point.key: point.step for point in stored.to_proto().metrics}
             new = []
-            for step, values in points.items():
+            for step, values in curve_layout.to_mlflow(points, stored.tags).items():
                 for key, value in values.items():
                     if reached.get(valid_key(key), -1) < step:
                         new.append(Metric(valid_key(key), finite(key, value), now, step))
@@ -258,6 +259,7 @@ class Run:
             VSRError: MLflow does not answer or reports an error.
         """
         with self._connect() as client:
+            step += curve_layout.steps_before(client.get_run(self.id).data.tags)
             paths = [file.path for file in client.list_artifacts(self.id, "images")]
             for key, image in images.items():
                 name = image_key(key)
@@ -434,4 +436,4 @@ def _copy_run(client: MlflowClient, source: entities.Run, target_id: str) -> Non
     for name in source.data.metrics:
         _log_metrics(client, target_id, client.get_metric_history(source.info.run_id, name))
     tags = {key: text for key, text in source.data.tags.items() if not key.startswith(_MODEL_TAGS)}
-    log_texts(client, target_id, {}, tags)
+    log_texts(client, target_id, {}, {curve_layout.STEPS_BEFORE: None, **tags})

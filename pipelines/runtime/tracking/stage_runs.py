@@ -15,7 +15,7 @@ from pipelines.params import Params, own_code
 from pipelines.report.analysis import colours, titles
 from pipelines.runtime import branches, tracking
 from pipelines.runtime.dvc.lineage import Stage
-from pipelines.runtime.tracking import membership, views
+from pipelines.runtime.tracking import curve_layout, membership, searches, views
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record, split_priors
 
@@ -34,6 +34,9 @@ COLOUR = "mlflow.runColor"
 
 TITLE = "Method"
 """The tag with a run's method in words. Its name is the heading of a column."""
+
+DESCRIPTION = "mlflow.note.content"
+"""The tag with the Markdown at the top of a run's page."""
 
 TRAINED = "vsr.trained"
 """The tag that is `true` for a training. Baselines are in `METHODS` too, if they are a model."""
@@ -60,6 +63,8 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
     tags |= _degradation_tags(params, record.get("degradation"))
     tags["vsr.suite"] = suite_tag(params, record["name"])
     tags |= training_tags(params, record["name"])
+    if steps_before := record["params"].get("training.samples_after"):
+        tags[curve_layout.STEPS_BEFORE] = str(steps_before)
     run = tracking.Run.find_or_create(
         name=record["name"],
         run_key=record["run_key"],
@@ -85,8 +90,14 @@ def appearance(params: Params, name: str) -> dict[str, str]:
 
 
 def training_tags(params: Params, name: str) -> dict[str, str]:
-    """The `appearance` of the network `name`, and `TRAINED` if a stage trains it."""
+    """The `appearance` of the network `name`, and `TRAINED` if a stage trains it.
+
+    An earlier stage of a compared method looks like that method, so their curves read as one.
+    """
     tags = appearance(params, name)
+    for method, place in params.compared.items():
+        if not tags and name in place.stages:
+            tags = appearance(params, method)
     if any(StageName(stage).key == name for stage in schedules(params)):
         tags[TRAINED] = "true"
     return tags
@@ -100,9 +111,8 @@ def save_view_of_trainings() -> None:
     """
     branch = branches.current()
     charts = []
-    # Without validation clips, others stand in. MLflow hides the charts that no run has.
-    for split in ("validation", "test", "train"):
-        charts += [views.curves(f"{split}/gain"), views.curves(f"{split}/psnr")]
+    for split in curve_layout.SPLITS:  # MLflow hides the charts that no run has
+        charts += [views.curves(f"{split}/{name}") for name in ("gain", "psnr", "neighbours_gain")]
     view = views.View(
         where=f"{views.tag(TRAINED)} = 'true' AND {views.having(membership.tag_of(branch.name))}",
         columns={
@@ -124,20 +134,22 @@ def save_view_of_trainings() -> None:
     views.save_view(METHODS, views.name_on(views.TRAININGS, branch), view)
 
 
-def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
-    """The MLflow tags of a finished training: the step whose weights were kept, and a description.
+def outcome_tags(record: Record, iterations: int) -> membership.Changes:
+    """The MLflow tags of a finished training: the step that was kept, its search and a description.
 
     The step is `iterations` unless the record names another. The description lists the model card's
     notes.
     """
     step = record["kept"]["step"] if "kept" in record else iterations
     warning = {"vsr.warning": "; ".join(record["failures"])} if "failures" in record else {}
+    searched = searches.tags(record["search"]) if "search" in record else {}
     way = {"vsr.steps_ran": record["steps_ran"]} if "steps_ran" in record else {}
     return {
         **warning,
         **way,
+        **searched,
         "vsr.kept_step": str(step),
-        "mlflow.note.content": _description(record["notes"]),
+        DESCRIPTION: _description(record["notes"]),
     }
 
 
@@ -182,7 +194,7 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
             "vsr.suite": suite_tag(params, result.method, corpus, degradation),
             "vsr.skipped": skipped or "nothing",
             "vsr.network": str(result.run_key),
-            "mlflow.note.content": _description(result.notes),
+            DESCRIPTION: _description(result.notes),
         },
         inputs=_datasets(stage.inputs, "evaluation"),
         experiment=EVALUATIONS,

@@ -6,6 +6,7 @@
 | `vsr/evaluations` | a method on a test pair | the same few for all methods, forming a table |
 | `vsr/measurements` | a method on the frame size of a corpus | time, memory and operations |
 | `vsr/reports` | a state of all results | none; the report is its artifact |
+| `vsr/rankings` | a git branch | none; the page that `vsr ui` opens is its artifact |
 
 Besides the tags of docs/mlflow.md, a run may have these:
 
@@ -13,6 +14,7 @@ Besides the tags of docs/mlflow.md, a run may have these:
 - `vsr.trained_on` is the corpus and degradation that a tested network was trained on.
 - `vsr.kept_step` is the step whose weights a training kept. `vsr.reused` and `vsr.continues` name
   the run from which it took its weights or its checkpoint.
+- `vsr.steps_before` is the step at which the curves of a later stage of training begin.
 - `vsr.verdict.psnr` and `vsr.published.psnr` compare a score with a published figure.
 - `vsr.device` and `vsr.scoring_device` say where the network and the metrics ran.
 - `vsr.skipped` names the metrics that could not be computed.

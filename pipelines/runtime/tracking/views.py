@@ -24,16 +24,12 @@ from pipelines.runtime.tracking.connection import (
     uri,
 )
 from pipelines.runtime.tracking.encoding import image_key, valid_key
+from pipelines.runtime.tracking.links import MODEL_TRAINING, Links
 from pipelines.runtime.tracking.lookup import all_pages
 
-BEST = "best-three"
-"""The view of the best methods under every degradation, which `vsr ui` opens."""
 EVERYTHING = "all-results"
 TRAININGS = "training-curves"
-"""These three are named with a `-`, which the name of a suite cannot have."""
-
-MODEL_TRAINING = "workflowType=machine_learning"
-"""The part of an address without which a new browser gets MLflow's pages for language models."""
+"""These two are named with a `-`, which the name of a suite cannot have."""
 
 _TAG = "mlflow.sharedViewState."
 """Prefix of the tag's name, before the name of the view."""
@@ -162,6 +158,12 @@ def save_view(experiment: str, name: str, view: View) -> None:
             now = int(time.time() * 1000)
             times = {"createdAt": now, "updatedAt": now}
             client.set_experiment_tag(identifier, key, json.dumps(content | times))
+
+
+def delete_view(experiment: str, name: str) -> None:
+    """Delete a view that an experiment has. Raises `VSRError` if MLflow fails."""
+    with translate_errors(uri()):
+        connect(uri()).delete_experiment_tag(Links.of(experiment).experiment_id, f"{_TAG}{name}")
 
 
 def _state(name: str, view: View) -> dict[str, object]:

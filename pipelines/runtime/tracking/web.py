@@ -6,46 +6,48 @@ import os
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection, HTTPException
+from typing import IO
 
 from pipelines.runtime import branches
-from pipelines.runtime.tracking import rank_page, views
+from pipelines.runtime.tracking import links, rank_page, views
 from pipelines.runtime.tracking.connection import uri
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.support.errors import VSRError
 
 _HOST = "127.0.0.1"
 
+_HARMLESS = b"Presigned download is not supported"
+"""MLflow logs this as an error whenever a page shows a local artifact, which it then serves."""
+
 
 def addresses(server: str) -> dict[str, str]:
-    """The full address of each view that has runs by its name, with the one to open first.
+    """The full address of the ranking and of each view that has runs, by name.
 
-    That is the view of the best methods; before the first report, that of the trainings. The page
-    of `rank_page` comes second.
+    The one to open comes first. That is the ranking, and before the first report the view of the
+    trainings.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
     """
     fragments = views.view_addresses(empty=False)
     branch = branches.current()
-    first = []
-    for name in (views.BEST, views.EVERYTHING):
-        first += [views.name_on(name, branch), name]
+    if ranking := rank_page.address():
+        fragments[rank_page.NAME] = ranking
+    first = [rank_page.NAME, views.name_on(views.EVERYTHING, branch), views.EVERYTHING]
     last = [views.name_on(views.TRAININGS, branch), views.TRAININGS]
     others = [name for name in fragments if name not in (*first, *last)]
     names = [name for name in (*first, *others, *last) if name in fragments]
-    if ranks := rank_page.address():
-        fragments[rank_page.NAME] = ranks
-        names.insert(1, rank_page.NAME)
     return {name: f"{server}/{fragments[name]}" for name in names}
 
 
 def list_of_experiments(server: str) -> str:
     """The address to open on `server` while it has no saved view."""
-    return f"{server}/#/experiments?{views.MODEL_TRAINING}"
+    return f"{server}/#/experiments?{links.MODEL_TRAINING}"
 
 
 def remote_server() -> str | None:
@@ -87,7 +89,11 @@ def serving(port: int) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
     quiet["PYTHONWARNINGS"] = "ignore"  # they are about MLflow's own code
     # In our session, Ctrl-C would reach uvicorn twice, directly and through MLflow. It then ends
     # with a traceback.
-    with subprocess.Popen(command, env={**quiet, **os.environ}, start_new_session=True) as process:
+    with subprocess.Popen(
+        command, env={**quiet, **os.environ}, stderr=subprocess.PIPE, start_new_session=True
+    ) as process:
+        messages = threading.Thread(target=_pass_on, args=(process.stderr,), daemon=True)
+        messages.start()
         try:
             while not _answers(port):
                 if process.poll() is not None:
@@ -96,6 +102,14 @@ def serving(port: int) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
             yield f"http://{_HOST}:{port}", process
         finally:
             process.terminate()
+            messages.join(timeout=30)
+
+
+def _pass_on(messages: IO[bytes]) -> None:
+    """Print the server's messages until it ends, except the harmless error."""
+    for line in messages:
+        if _HARMLESS not in line:
+            print(line.decode(errors="replace"), end="", file=sys.stderr, flush=True)
 
 
 def _answers(port: int) -> bool:

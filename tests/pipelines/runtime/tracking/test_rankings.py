@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import socket
@@ -17,12 +18,14 @@ import pytest
 from mlflow import MlflowClient
 from PIL import Image, ImageColor
 
+import vsr as library
 from docs.mlflow import screenshots
 from pipelines.evaluation import results
 from pipelines.params import ROOT, Params
 from pipelines.report.analysis import colours, titles
 from pipelines.runtime import experiments, tracking
-from pipelines.runtime.tracking import crops, rank_page, tracked, web
+from pipelines.runtime.tracking import crops, curves, rank_page, tracked, web
+from pipelines.training import saved_network
 from tests.support import choices, fabricated
 from tests.support.front_door import VSR
 from tests.support.servers import free_port
@@ -57,21 +60,52 @@ def report(folder: Path, cells, params: Params) -> None:
     tracked.report(folder / "report", cells, params)
 
 
+SEARCH = {
+    "steps": 30,
+    "points": [
+        {"values": {"rate": 0.001}, "psnr": 26.104},
+        {"values": {"rate": 0.003}, "psnr": None},
+    ],
+    "chosen": {"rate": 0.001},
+    "at_edge": ["rate"],
+}
+
+
+def train(name: str, params: Params, **recorded) -> tracking.Run:
+    """Save a network in the workspace, and log its run and its model as the stage `train` does."""
+    record = {"name": name, "method": "basicvsr", "run_key": f"key of {name}", "params": {}}
+    folder = Path("data/trained", name)
+    saved = saved_network.write(folder, library.create("bicubic"), record | recorded)
+    run = tracked.training(saved, {}, params)
+    weights = (folder / saved_network.WEIGHTS).as_posix()
+    tracking.register_model(run, name, weights, saved["sha256"], registered=tracked.MODEL)
+    return run
+
+
+def artifact(client, run_id: str, name: str) -> str:
+    folder = client.get_run(run_id).info.artifact_uri.removeprefix("file://")
+    return Path(folder, name).read_text()
+
+
+def ranking(client) -> str:
+    (run,) = tracking.find_runs(rank_page.RANKINGS)
+    return artifact(client, run.id, rank_page.FILE)
+
+
 def scores(cells, degradation: str, metric: str = "psnr") -> dict[str, float]:
     return {c.method: c.lead.metrics[metric] for c in cells if c.degradation == degradation}
 
 
-def expected_rows(cells, degradations, most=None) -> list[tuple[str, str, str]]:
-    """The name, rank and gain of each row of a view: the `most` best, or all with the references."""
+def expected_rows(cells, degradations) -> list[tuple[str, str, str]]:
+    """The name, rank and gain of each row of a view."""
     rows = []
     for degradation in degradations:
         psnr = scores(cells, degradation)
-        for rank, method in enumerate(in_order(psnr)[:most], 1):
+        for rank, method in enumerate(in_order(psnr), 1):
             gain = f"{psnr[method] - psnr['bicubic']:+.2f} dB"
             gain = "the reference" if method == "bicubic" else gain
             place = f"{rank} of {len(TRAINED)}" if method in TRAINED else "reference"
-            if method in TRAINED or most is None:
-                rows.append((f"{method} {degradation}", place, gain))
+            rows.append((f"{method} {degradation}", place, gain))
     return rows
 
 
@@ -84,6 +118,9 @@ def in_order(values: dict[str, float], higher_is_better: bool = True) -> list[st
 @pytest.fixture
 def client(empty, tmp_path, monkeypatch):
     shutil.copyfile(empty, tmp_path / "mlflow.db")
+    for name in ("params.yaml", "dvc.yaml"):
+        (tmp_path / name).touch()
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("VSR_BRANCH", "main")
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path / 'mlflow.db'}")
     return MlflowClient(tracking.uri())
@@ -105,9 +142,55 @@ def test_a_run_and_the_page_of_ranks_say_why_a_row_has_no_rank(client, tmp_path)
     report(tmp_path, results.load(folder), params)
     tags = in_view(client, "looks")["basicvsr_bi"].tags
     assert tags["Caveat"] == results.SEED_DIVERGED and "PSNR rank" not in tags
-    (run,) = tracking.find_runs(rank_page.REPORTS)
-    page = Path(client.download_artifacts(run.id, "ranks.html", str(tmp_path))).read_text()
-    assert "basicvsr_bi is not ranked: another of its seeds diverged." in page
+    assert "basicvsr_bi is not ranked: another of its seeds diverged." in ranking(client)
+    for run in tracking.find_runs(tracked.EVALUATIONS):
+        assert f"/runs/{run.id}?" in ranking(client)
+
+
+@pytest.mark.slow
+def test_an_evaluation_has_its_training_weights_search_and_neighbours(client, tmp_path):
+    params = study(looks={"metrics": ["psnr"]})
+    training = train("basicvsr_bi", params, search=SEARCH, neighbours_gain=0.284)
+    methods = {"bicubic": "bicubic", "basicvsr_bi": "basicvsr"}
+    cells = results.load(fabricated.results(tmp_path / "results", methods, ["bi_x4"]))
+    report(tmp_path, cells, params)
+    (run,) = tracking.find_runs(tracked.EVALUATIONS, "tags.`vsr.name` = 'basicvsr_bi'")
+    data, trained = client.get_run(run.id).data, client.get_run(training.id).data
+    assert data.metrics["neighbours_gain"] == 0.284 and data.tags["From neighbours"] == "+0.28 dB"
+    assert re.search(r"From neighbours.*\| \+0\.28 dB \|", ranking(client), re.DOTALL)
+    for tags in data.tags, trained.tags:
+        assert (tags["Search chose"], tags["Search at edge"]) == ("rate 0.001", "rate")
+        assert tags["Search points"].startswith("rate 0.001: 26.10 dB; rate 0.003: diverged")
+    notes = artifact(client, run.id, "notes.md")
+    assert fabricated.NOTE in notes and "| 26.10 dB | chosen, at the edge of rate |" in notes
+    description, model_id = data.tags["mlflow.note.content"], trained.tags["vsr.model.id"]
+    assert f"/runs/{training.id}?" in description and f"/models/{model_id}?" in description
+    assert '"name": "vsr"' in client.get_logged_model(model_id).tags["mlflow.modelVersions"]
+
+    # A clone without the record changes nothing, and neither is a user's text lost.
+    edited = f"{description}\n\nLook at the left edge of {run.id}."
+    run.tag({"mlflow.note.content": edited})
+    shutil.rmtree(tmp_path / "data")
+    address = rank_page.address()
+    tracked.report(tmp_path / "report", cells, params)
+    assert client.get_run(run.id).data.tags == data.tags | {"mlflow.note.content": edited}
+    assert artifact(client, run.id, "notes.md") == notes and rank_page.address() == address
+
+
+def test_a_later_stage_is_drawn_after_the_earlier_ones(client, tmp_path):
+    points = {0: {"validation/gain": 0.5}, 10: {"validation/gain": 0.75, "loss": 2.0}}
+    record = {"name": "later", "method": "basicvsr", "params": {"training.samples_after": 40}}
+    # A run that was begun without the shift cannot move its points, and goes on as it began.
+    begun = tracked.training(record | {"run_key": "begun", "params": {}}, {}, study())
+    begun.curves({0: points[0]})
+    for run_key, first in ("new", 40), ("begun", 0):
+        for _ in range(2):
+            run = tracked.training(record | {"run_key": run_key}, {}, study())
+            run.curves(points)
+        for name in "validation/gain", "Curves/validation gain":
+            logged = [(each.step, each.value) for each in client.get_metric_history(run.id, name)]
+            assert logged == [(first, 0.5), (first + 10, 0.75)]
+        assert curves.keep(tmp_path, run_key, run) == points
 
 
 @pytest.mark.slow
@@ -121,16 +204,17 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
     # The best method and bicubic come later, so that ranks change and gains appear.
     early = [cell for cell in cells if cell.method not in (by_psnr[0], "bicubic")]
     report(tmp_path, early, params)
-    before = in_view(client, "best-three")
-    assert list(before) == by_psnr[1:2]
+    before = in_view(client, "all-results")
+    assert list(before) == [method for method in by_psnr[1:] if method != "bicubic"]
     assert not any("gain/psnr" in run.metrics for run in before.values())
     with monkeypatch.context() as queued:
         queued.setattr(experiments, "is_copy", lambda root: True)
         report(tmp_path, cells, params)
-    assert list(in_view(client, "best-three")) == list(before)
+    assert list(in_view(client, "all-results")) == list(before)
 
     report(tmp_path, cells, params)
-    assert list(in_view(client, "best-three")) == by_psnr[:2]
+    assert list(in_view(client, "all-results")) == by_psnr
+    assert "PSNR over bicubic" in ranking(client) and "LPIPS-Alex over bicubic" in ranking(client)
     shown = in_view(client, "looks")
     assert list(shown) == in_order(lpips, higher_is_better=False) != by_psnr
     for method, run in shown.items():
@@ -155,7 +239,7 @@ def test_ranks_follow_the_suites_metric_and_later_results(client, tmp_path, monk
     paths = [file.path for file in client.list_artifacts(run.id, "images")]
     (thumbnail,) = (path for path in paths if "~crop+" in path and path.endswith(".webp"))
     logged = Image.open(client.download_artifacts(run.id, thumbnail, str(tmp_path)))
-    assert np.array_equal(logged, crops.compose(next(iter(cell.samples().values()))))
+    assert np.array_equal(logged, crops.sheet(crops.panes(next(iter(cell.samples().values())))))
 
 
 @pytest.mark.slow
@@ -173,6 +257,8 @@ def test_the_seeds_of_a_method_are_one_row(client, tmp_path):
     tags = shown["basicvsr_muon"].tags
     assert tags["PSNR over bicubic"] == f"{gains.mean():+.2f} ± {gains.std(ddof=1):.2f} dB"
     assert (tags["PSNR rank"], tags["Seeds"]) == ("1 of 1", "mean of 2")
+    (row,) = (line for line in ranking(client).splitlines() if line.startswith("| 1\\."))
+    assert len(set(re.findall(r"/runs/(\w+)", row))) == 2 and tags["PSNR over bicubic"] in row
 
 
 @pytest.mark.parametrize("has_truth", [True, False])
@@ -190,7 +276,7 @@ def test_a_crop_shows_the_same_pixels_of_each_frame(tmp_path, has_truth):
         Image.fromarray(frame).save(tmp_path / f"{name}.png")
     frames["lr"] = frames["lr"].repeat(4, 0).repeat(4, 1)
 
-    sheet = crops.compose(tmp_path)
+    sheet = crops.sheet(crops.panes(tmp_path))
     corners = {"lr": (20, 0), "bicubic": (20, 196), "restored": (232, 0), "truth": (232, 196)}
     for name, frame in frames.items():
         top, left = corners[name]
@@ -246,12 +332,45 @@ def run_names(page) -> list[str]:
     return [row["name"] for row in page.evaluate(_VISIBLE_ROWS)]
 
 
-def lasting_rows(page, view: str) -> list[tuple[str, str, str]]:
-    """The run's name, rank and gain in each row of a table on the page of ranks."""
-    rows = page.frame_locator("iframe").locator(f"#{view} tr[title]")
+def podium(page) -> list[list[str]]:
+    """The gains of the two trained methods in each row of the ranking's first table."""
+    rows = page.get_by_test_id("virtualized-table").first.locator("[role=row]:has(a)")
     rows.first.wait_for()
-    read = "rows => rows.map(row => [row.title, row.cells[0].innerText, row.cells[2].innerText])"
-    return [tuple(row) for row in rows.evaluate_all(read)]
+    return [re.findall(r"[+-]\d+\.\d\d dB", text) for text in rows.all_inner_texts()]
+
+
+def follow_the_ranking(page, address: str, cells, degradations) -> None:
+    """Click from the ranking to the best result, to its training and its weights, and back."""
+    expected = [[gain for _, _, gain in expected_rows(cells, [each])[:2]] for each in degradations]
+    best = in_order(scores(cells, degradations[0]))[0]
+    screenshots.visit(page, address, "text=The best methods")
+    screenshots.close_assistant(page)
+    assert podium(page) == expected
+    page.reload()
+    assert podium(page) == expected
+
+    page.get_by_test_id("virtualized-table").first.get_by_role("link").first.click()
+    page.get_by_role("heading", name=f"{best} {degradations[0]}").wait_for()
+    crop = page.locator("img[src*='crop_small.png']")
+    page.wait_for_function("image => image.naturalWidth", arg=crop.element_handle())
+    box = crop.bounding_box()
+    assert box["y"] + box["height"] < LAPTOP["height"]
+    with page.expect_popup() as opened:
+        page.get_by_role("link", name="Training", exact=True).click()
+    with opened.value as training:
+        training.get_by_role("heading", name=best, exact=True).wait_for()
+        training.get_by_role("link", name=tracked.METHODS).first.wait_for()
+    with page.expect_popup() as opened:
+        page.get_by_role("link", name="Weights").click()
+    with opened.value as model:
+        model.get_by_role("heading", name=best).wait_for()
+        assert not model.get_by_text("Not registered").count()
+        model.get_by_text("Artifacts", exact=True).click()
+        model.get_by_text(saved_network.WEIGHTS).first.wait_for()
+    assert not page.get_by_text(re.compile("^(Show more|No models found)$")).count()
+
+    page.go_back()
+    assert podium(page) == expected
 
 
 def as_css(colour: str) -> str:
@@ -268,11 +387,10 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
     params = study(mine={"metrics": ["psnr"]}, unrun={"metrics": ["psnr"], "methods": ["rdg_lite"]})
     colour_of = {name: as_css(colour) for name, colour in colours.of_methods(params).items()}
     assert len({colour_of[method] for method in METHODS}) == len(METHODS)
-    for name, network in METHODS.items():  # baselines get a run too, if they are registered
-        record = {"name": name, "method": network, "run_key": f"key of {name}", "params": {}}
-        run = tracked.training(record, {}, params)
-        if name in TRAINED:
-            run.curves({0: {"validation/gain": 0.0}, 10: {"validation/gain": len(name) / 10}})
+    for name in METHODS:  # baselines get a run too, if they are registered
+        run = train(name, params)
+        for step in (0, 10) if name in TRAINED else ():
+            run.metrics(step, {"validation/gain": step * len(name) / 100, "loss/l1": 1.0})
     cells = results.load(fabricated.results(tmp_path / "results", METHODS, DEGRADATIONS))
     report(tmp_path, cells, params)
 
@@ -292,12 +410,14 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
             time.sleep(0.1)
         lines = [line.split() for line in log.read_text().splitlines() if "http://" in line]
         printed = {name.rstrip(":"): address for name, address in lines}
-        assert list(printed) == ["Open", "lasting-ranks", "all-results", "mine", "training-curves"]
+        assert list(printed) == ["Open", "all-results", "mine", "training-curves"]
         assert opened.read_text() == printed["Open"]
 
         listed = [name for name in params.tests.degradations if name in DEGRADATIONS]
+        with screenshots.new_profile(browser) as page:
+            page.set_viewport_size(LAPTOP)
+            follow_the_ranking(page, printed["Open"], cells, listed)
         tables = {
-            "Open": expected_rows(cells, listed, 3),
             "all-results": expected_rows(cells, listed),
             "mine": expected_rows(cells, SUITE["degradations"]),
         }
@@ -313,17 +433,6 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
                 page.reload()
                 names = [row["name"] for row in rows]
                 assert run_names(page)[: len(names)] == names
-                if view == "Open":
-                    # Beside the assistant, MLflow would put a run's tags above its description.
-                    screenshots.close_assistant(page)
-                    page.locator(".ag-row a").first.click()
-                    crop = page.locator("img[src*='crop.png']")
-                    page.wait_for_function("image => image.naturalWidth", arg=crop.element_handle())
-                    page.screenshot(path=tmp_path / "run.png")
-                    box = crop.bounding_box()
-                    assert box["y"] + box["height"] < LAPTOP["height"]
-                    page.go_back()
-                    assert run_names(page) == names
             found = [
                 (r["name"], r["tags.`PSNR rank`"], r["tags.`PSNR over bicubic`"]) for r in rows
             ]
@@ -339,23 +448,14 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
 
         with screenshots.new_profile(browser) as page:
             page.set_viewport_size(LAPTOP)
-            screenshots.visit(page, printed["lasting-ranks"], "iframe")
-            page.reload()
-            assert lasting_rows(page, "mine") == tables["mine"]
-            page.screenshot(path=tmp_path / "lasting.png")
-            page.get_by_role("tab", name="Overview").click()
-            page.locator("iframe").wait_for(state="detached")
-            page.go_back()
-            assert lasting_rows(page, "best-three") == tables["Open"]
-            assert lasting_rows(page, "all-results") == tables["all-results"]
-
-            screenshots.visit(page, printed["training-curves"], ".scatterlayer .js-line")
-            page.reload()
-            page.locator(".scatterlayer .js-line").first.wait_for(state="attached")
             screenshots.visit(page, printed["training-curves"], ".scatterlayer .js-line")
             assert sorted(row["name"] for row in page.evaluate(_VISIBLE_ROWS)) == sorted(TRAINED)
             strokes = styles(page, ".scatterlayer .js-line", "stroke")
             assert set(strokes) == {colour_of[name] for name in TRAINED}
+            page.reload()
+            page.locator(".scatterlayer .js-line").first.wait_for(state="attached")
+            first_chart = page.get_by_test_id("experiment-view-compare-runs-card").first
+            assert "validation gain" in first_chart.inner_text()
 
             screenshots.visit(page, printed["mine"] + screenshots.CHARTS, ".barlayer .point")
             page.wait_for_timeout(1000)
@@ -377,7 +477,7 @@ def test_every_printed_address_opens_a_comparison(client, tmp_path, browser, vsr
         assert [word for word in done.out.split() if "http" in word] == list(printed.values())
 
         os.killpg(ui.pid, signal.SIGINT)  # Ctrl-C
-        assert ui.wait(60) == 0 and "Traceback" not in log.read_text()
+        assert ui.wait(60) == 0 and not re.search("Traceback|ERROR", log.read_text())
         socket.create_server(("127.0.0.1", port)).close()
     finally:
         ui.terminate()

@@ -279,7 +279,7 @@ def test_the_report_updates_suites_and_their_best_networks(
     assert drawn["cost/gmacs"] == cell.cost.gmacs
     assert drawn["cost/cpu_seconds_per_frame"] == 9.0  # the last measurement
     files = {file.path for file in client.list_artifacts(kept.info.run_id)}
-    assert files == {"index.html", "ranks.html", "dvc"}
+    assert files == {"index.html", "dvc"}
 
     means = {
         name: np.mean(
@@ -343,7 +343,7 @@ def test_a_branch_leaves_the_alias_and_view_of_another_alone(client, tmp_path, m
     }
     assert set(tracking.view_addresses()) == {
         name + suffix
-        for name in ("first_look", "best-three", "all-results", "training-curves")
+        for name in ("first_look", "all-results", "training-curves")
         for suffix in ("", "-idea")
     }
     for branch, name in methods.items():

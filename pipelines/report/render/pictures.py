@@ -64,8 +64,9 @@ class Viewer:
     `tiles` are those images. `size` is the (width, height) of the region, and `lens` the (left,
     top, side) of the movable lens in it, in pixels. `whole` is a thumbnail of the region in the
     ground truth. `profiles` are x-t slices, `invented` hallucination maps, and `videos` the
-    methods' videos. `without_video` names the methods whose videos did not fit the page's size
-    limit.
+    methods' videos. `featured` are the videos that the first screen already holds, and their
+    `source` is the `Film.name` there. `without_video` names the methods whose videos did not fit
+    the page's size limit.
     """
 
     clip: str
@@ -75,8 +76,9 @@ class Viewer:
     tiles: tuple[Tile, ...]
     profiles: tuple[Tile, ...]
     invented: tuple[Tile, ...]
-    videos: tuple[Tile, ...]
-    without_video: tuple[str, ...]
+    featured: tuple[Tile, ...] = ()
+    videos: tuple[Tile, ...] = ()
+    without_video: tuple[str, ...] = ()
 
 
 @dataclass
@@ -103,9 +105,11 @@ def albums(
     Args:
         shown: test pairs and their results.
         pictures: maximum size of all images together, in bytes.
-        videos: maximum size of all videos together, in bytes. Those of the best methods come first.
+        videos: maximum size of all videos together, in bytes. The pairs share it equally, and the
+            videos of the best methods come first.
         params: params.yaml, for the methods' titles.
-        featured: the folders of the results whose videos the page shows elsewhere.
+        featured: the folders of the results whose videos the first screen holds, see `films`.
+            They take no room here.
 
     Raises:
         VSRError: a sample is damaged, or its size differs from the ground truth.
@@ -114,26 +118,23 @@ def albums(
     clips = [few(sorted(by_clip)) for by_clip in samples]
     built = [Album() for _ in shown]
     for place in range(CLIPS):
+        waiting = sum(place < len(names) for names in clips)
         for (pair, _), by_clip, names, album in zip(shown, samples, clips, built, strict=True):
             if place >= len(names):
                 continue
             clip = names[place]
             viewer = _viewer(pair, clip, by_clip[clip], params)
-            room = videos
             if place < FILMED:
-                filmed = {
-                    folder: cell
-                    for folder, cell in by_clip[clip].items()
-                    if cell.folder not in featured
-                }
-                viewer, room = _with_videos(viewer, filmed, videos, params)
+                viewer = _with_videos(viewer, by_clip[clip], featured, videos // waiting, params)
+            waiting -= 1
             weight = len(viewer.whole) + sum(
                 len(tile.source) for tile in (*viewer.tiles, *viewer.profiles, *viewer.invented)
             )
             if weight > pictures:
                 album.left_out.append(clip)
                 continue
-            pictures, videos = pictures - weight, room
+            pictures -= weight
+            videos -= sum(len(tile.source) for tile in viewer.videos)
             album.viewers.append(viewer)
     return built
 
@@ -191,15 +192,17 @@ def highlight(pair: Pair, cells: Sequence[Cell], params: Params | None = None) -
 
 @dataclass(frozen=True)
 class Film:
-    """A result's sample video, with `stills` of its first two panes: bicubic and restored.
+    """A result's sample video, with `stills` of its panes: bicubic, restored and ground truth.
 
+    Footage without ground truth has only the first two. `name` identifies the result on the page.
     `video` is a data URI, or empty if the result has no video. If the page has no room for it, it
     is a path in the report instead, to which the file `linked` must be copied.
     The panes of an upright video stand side by side, so that both fit on the first screen.
     """
 
+    name: str
     clip: str
-    stills: tuple[Tile, Tile]
+    stills: tuple[Tile, ...]
     video: str
     linked: Path | None
     is_upright: bool = False
@@ -225,17 +228,23 @@ def films(cells: Sequence[Cell], params: Params, room: int = FILMS) -> list[Film
         linked = None
         if video and made and len(video) > room:
             linked = samples[clip] / VIDEO
-            video = f"{LINKED}/{cell.method}-{cell.corpus}-{cell.degradation}.mp4"
+            video = f"{LINKED}/{_film_name(cell)}.mp4"
         else:
             room -= len(video)
-        bicubic = Tile("bicubic", _still(samples[clip] / "bicubic.png"), title="Bicubic")
-        restored = Tile(
-            cell.method, _still(samples[clip] / "restored.png"), title=title(cell, params)
-        )
+        stills = [
+            Tile("bicubic", _still(samples[clip] / "bicubic.png"), title="Bicubic"),
+            Tile(cell.method, _still(samples[clip] / "restored.png"), title=title(cell, params)),
+        ]
+        if (truth := samples[clip] / "truth.png").is_file():
+            stills.append(Tile("ground truth", _still(truth), title="Ground truth"))
         height, width = read(samples[clip] / "restored.png").shape[:2]
         is_upright = width < min(height, PANE_HEIGHT)
-        made.append(Film(clip, (bicubic, restored), video, linked, is_upright))
+        made.append(Film(_film_name(cell), clip, tuple(stills), video, linked, is_upright))
     return made
+
+
+def _film_name(cell: Cell) -> str:
+    return f"{cell.method}-{cell.corpus}-{cell.degradation}"
 
 
 def _still(sample: Path) -> str:
@@ -294,23 +303,29 @@ def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], params: Params 
         ),
         tuple(_profiles(samples, params)),
         tuple(_hallucination_maps(samples, rows, columns, params)),
-        (),
-        (),
     )
 
 
 def _with_videos(
-    viewer: Viewer, samples: Mapping[Path, Cell], room: int, params: Params | None
-) -> tuple[Viewer, int]:
-    """Add the videos that fit into `room` bytes, best PSNR first; also return the bytes left.
+    viewer: Viewer,
+    samples: Mapping[Path, Cell],
+    featured: Container[Path],
+    room: int,
+    params: Params | None,
+) -> Viewer:
+    """Add the `featured` results' videos, and those that fit into `room` bytes, best PSNR first.
 
     Bicubic gets no video of its own, because it is the first pane of every video.
     """
     psnr = {tile.label: tile.psnr or 0 for tile in viewer.tiles}
+    shared = []
     videos = []
     without = []
     for folder, cell in sorted(samples.items(), key=lambda item: -psnr[item[1].method]):
         if cell.network == "bicubic" or not (folder / VIDEO).is_file():
+            continue
+        if cell.folder in featured:
+            shared.append(Tile(cell.method, _film_name(cell), title=title(cell, params)))
             continue
         source = _data("video/mp4", (folder / VIDEO).read_bytes())
         if len(source) > room:
@@ -318,7 +333,9 @@ def _with_videos(
             continue
         room -= len(source)
         videos.append(Tile(cell.method, source, title=title(cell, params)))
-    return replace(viewer, videos=tuple(videos), without_video=tuple(without)), room
+    return replace(
+        viewer, featured=tuple(shared), videos=tuple(videos), without_video=tuple(without)
+    )
 
 
 def _profiles(samples: Mapping[Path, Cell], params: Params | None) -> Iterator[Tile]:

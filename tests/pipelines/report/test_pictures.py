@@ -154,8 +154,14 @@ def test_pictures_and_videos_keep_to_their_room(tmp_path: Path) -> None:
     narrow = pictures.albums([(pair, cells), (pair, cells)], pictures=int(2.5 * weight))
     assert [len(album.viewers) for album in narrow] == [1, 1]
     assert [len(album.left_out) for album in narrow] == [2, 2]
+    # The pairs share the room, and a video of the first screen takes none of it.
+    for album in pictures.albums([(pair, cells)] * 2, videos=8200, featured={better.folder}):
+        shown = (*album.viewers[0].featured, *album.viewers[0].videos)
+        assert [tile.label for tile in shown] == [better.method, worse.method]
+    for album in pictures.albums([(pair, cells)] * 2, videos=8200):
+        assert [tile.label for tile in album.viewers[0].videos] == [better.method]
     text = _page(fabricated.params(), tmp_path / "results", tmp_path / "out")
-    assert text.count("<video") == 2 and "data:video/mp4;base64" in text
+    assert text.count("<video") == 3 and text.count("data:video/mp4;base64") == 2
 
 
 @given(st.integers(1, 400), st.integers(1, 60), st.data())

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import re
-import shutil
 
 import numpy as np
 import pytest
@@ -15,7 +14,7 @@ from pipelines.clips import video
 from pipelines.evaluation import results
 from pipelines.params import Params, Suite
 from pipelines.report.analysis import summary, tables
-from pipelines.report.render import formats, latex, page
+from pipelines.report.render import formats, latex, missing_metrics, page
 from tests.support import choices, fabricated
 from tests.support.fabricated import HOSTILE
 
@@ -151,15 +150,7 @@ def open_page(browser, report, width, **options):
 
 
 @pytest.mark.slow
-def test_the_first_screen_answers_and_plays_the_best_method(browser, folder, tmp_path):
-    shutil.copytree(folder, tmp_path / "results")
-    cells = results.load(tmp_path / "results")
-    panes = np.zeros((32, 3 * 32, 3), np.uint8)
-    for pane in range(3):  # red for bicubic, green for restored, blue for the ground truth
-        panes[:, 32 * pane : 32 * (pane + 1), pane] = 255
-    video.encode([panes] * 4, tmp_path / "clip.mp4", 25)
-    for cell in cells:
-        shutil.copy(tmp_path / "clip.mp4", cell.samples()[HOSTILE])
+def test_the_first_screen_answers(browser, cells, tmp_path):
     page.write(workspace(), cells, tmp_path / "report", {})
     assert (
         "| BasicVSR (miniature)<br>tiny | +1.00 | ★ **+0.50** |"
@@ -175,20 +166,81 @@ def test_the_first_screen_answers_and_plays_the_best_method(browser, folder, tmp
     assert re.search(r"BasicVSR\s+miniature\s+tiny.*\+0\.50", best.inner_text(), re.DOTALL)
     advice = shown.locator(".column:not(.off)")
     assert "not significant" in advice.inner_text() and HOSTILE in advice.inner_text()
-    assert advice.locator(".panes span").all_inner_texts() == ["Bicubic", "★ BasicVSR (miniature)"]
-    if shown.evaluate(
+    captions = advice.locator(".panes span:visible").all_inner_texts()
+    assert captions == ["★ BasicVSR (miniature)", "Ground truth"] and heard == []
+    shown.context.close()
+
+
+BICUBIC, TRUTH = (255, 0, 0), (0, 0, 255)
+
+
+def film_in_colours(cells):
+    """Give each result a video with plain panes. Returns the colour of each restored pane."""
+    colours = {}
+    for index, cell in enumerate(cells):
+        colour = colours[cell.method, cell.degradation] = (0, 250 - 40 * index, 0)
+        panes = np.array([[BICUBIC, colour, TRUTH]], np.uint8).repeat(32, 0).repeat(32, 1)
+        video.encode([panes] * 4, cell.samples()[HOSTILE] / "clip.mp4", 25)
+    return colours
+
+
+def played(advice):
+    """The colours of the panes that can be seen, once the video has drawn them."""
+    advice.locator("canvas[width='32']").first.wait_for()
+    read = "all => all.map(one => [...one.getContext('2d').getImageData(16, 16, 1, 1).data])"
+    return np.array(advice.locator("canvas:visible").evaluate_all(read))[:, :3]
+
+
+@pytest.mark.slow
+def test_the_best_method_plays_beside_the_ground_truth_by_each_metric(browser, tmp_path):
+    params = fabricated.params(metrics=("psnr", "lpips_alex", "vmaf"))
+    cells = results.load(fabricated.results(tmp_path / "results", extra=["lpips_alex"]))
+    colours = film_in_colours(cells)
+    page.write(params, cells, tmp_path / "report", {})
+    shown, heard = open_page(browser, tmp_path / "report", 1440)
+    if not shown.evaluate(
         "document.createElement('video').canPlayType('video/mp4; codecs=avc1.64001f')"
     ):
-        advice.locator("canvas[width='32']").nth(1).wait_for()
-        for pane, canvas in enumerate(advice.locator("canvas").all()):
-            pixel = canvas.evaluate(
-                "one => [...one.getContext('2d').getImageData(16, 16, 1, 1).data]"
+        pytest.skip("needs a Chromium that plays H.264")
+    assert shown.locator(".missing-metric").inner_text().endswith(f"{fabricated.SKIPPED['vmaf']}.")
+
+    advice, winners = shown.locator(".column:not(.off)"), set()
+    for button, metric, sign in ("PSNR", "psnr", 1), ("LPIPS", "lpips_alex", -1):
+        shown.get_by_role("button", name=button).click()
+        for degradation in fabricated.DEGRADATIONS:
+            shown.locator(".summary:visible th", has_text=degradation).click()
+            rivals = [c for c in cells if c.degradation == degradation and c.network != "bicubic"]
+            best = max(rivals, key=lambda cell: sign * cell.lead.metrics[metric]).method
+            assert played(advice) == pytest.approx(
+                np.array([colours[best, degradation], TRUTH]), abs=16
             )
-            assert np.argmax(pixel[:3]) == pane
-        advice.get_by_role("button", name="Pause").click()
-        assert advice.locator("video").evaluate("video => video.paused")
-        assert heard == []
+            winners.add(best)
+            again = f'.pair[data-degradation="{degradation}"] [data-method="{best}"] video'
+            source = advice.locator("video").get_attribute("src")
+            assert shown.locator(again).get_attribute("src") == source
+    assert len(winners) == 2
+
+    advice.get_by_role("button", name="Enlarge").click()
+    assert played(advice)[1:] == pytest.approx(np.array([TRUTH, BICUBIC]), abs=16)
+    reached = []
+    for key in "Tab", "Tab", "Shift+Tab", "Shift+Tab":
+        shown.keyboard.press(key)
+        reached.append(shown.get_by_role("dialog").locator(":focus").inner_text())
+    assert reached == ["Pause", "Close", "Pause", "Close"]
+    shown.keyboard.press("Escape")
+    assert shown.locator(":focus").inner_text() == "Enlarge"
+    advice.get_by_role("button", name="Pause").click()
+    assert advice.locator("video").evaluate("video => video.paused") and heard == []
     shown.context.close()
+
+
+def test_a_metric_that_only_some_results_lack_is_counted(cells):
+    lacking = cells[0].lead.model_copy(update={"skipped": {"ssim": "needs larger frames"}})
+    changed = [cells[0].model_copy(update={"protocols": {"y": lacking}}), *cells[1:]]
+    assert missing_metrics.sentences(workspace(), cells) == []
+    assert missing_metrics.sentences(workspace(), changed) == [
+        "Not scored for 1 of 8 results: SSIM needs larger frames."
+    ]
 
 
 @pytest.mark.slow
@@ -210,6 +262,8 @@ def test_forty_methods_fit_a_phone_and_a_desktop(browser, cells, tmp_path):
         assert shown.evaluate("document.documentElement.scrollWidth") == width
         box = shown.locator(".summary .best").bounding_box()
         assert box["x"] + box["width"] <= width
+        table = shown.locator(".glance .scroll")  # no row is hidden in an inner scroll
+        assert table.evaluate("box => box.scrollHeight <= box.clientHeight")
     assert heard == []
     shown.context.close()
 

@@ -187,7 +187,12 @@ def film_in_colours(cells):
 def played(advice):
     """The colours of the panes that can be seen, once the video has drawn them."""
     advice.locator("canvas[width='32']").first.wait_for()
-    read = "all => all.map(one => [...one.getContext('2d').getImageData(16, 16, 1, 1).data])"
+    # Chromium warns if one canvas is read twice.
+    read = """all => all.map((canvas) => {
+        const copy = new OffscreenCanvas(32, 32).getContext("2d");
+        copy.drawImage(canvas, 0, 0);
+        return [...copy.getImageData(16, 16, 1, 1).data];
+    })"""
     return np.array(advice.locator("canvas:visible").evaluate_all(read))[:, :3]
 
 

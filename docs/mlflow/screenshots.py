@@ -95,9 +95,14 @@ def main() -> None:
         visit(page, addresses[rank_page.NAME], "text=The best methods")
         close_assistant(page)
         page.reload()  # MLflow measures the rows of a table only once
+        best = page.get_by_test_id("virtualized-table").get_by_role("link").first
+        best.wait_for()
         capture(page, OUT.with_suffix(".webp"))
-        page.get_by_test_id("virtualized-table").get_by_role("link").first.click()
+        best.click()
+        page.get_by_role("link", name="Weights").wait_for()
+        page.set_viewport_size({"width": WIDTH, "height": 440})
         capture(page, OUT / "evaluation.webp")
+        page.set_viewport_size({"width": WIDTH, "height": HEIGHT})
         visit(page, addresses[views.TRAININGS], ".scatterlayer .trace")
         save(page, OUT / "curves.webp")
         visit(page, Path("report/index.html").resolve().as_uri(), "table")

@@ -30,7 +30,7 @@ Trial = Annotated[
     bool,
     typer.Option(
         "--trial",
-        help="Run the same stages on a few clips and steps, keep nothing, and forecast the time and bytes of the whole run.",
+        help="Run the same stages on a few clips and steps, keep no results, and forecast the time and bytes of the whole run.",
     ),
 ]
 
@@ -58,7 +58,7 @@ def repro(
         typer.Option(
             "--dry",
             help="Only print the experiments of each comparison, what would run, and the estimated "
-            "time.",
+            "time. For a study for GPUs, also each training's GPU hours and memory.",
         ),
     ] = False,
     pull: Annotated[

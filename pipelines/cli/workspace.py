@@ -65,7 +65,7 @@ def init(
 ) -> None:
     """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
     from pipelines.runtime.dvc import cells_file
-    from pipelines.workspace import costs, creation, studies
+    from pipelines.workspace import creation, studies
 
     if size == "published" and not footage:
         raise VSRError("--size is that of the study of your footage: add --footage DIR.")
@@ -88,11 +88,9 @@ def init(
     print(f"Made a workspace in {root} with {'; and '.join(contents)}.")
     _say_kept(merged)
     _say_needs(loaded)
-    if size == "published":
-        from pipelines.runtime.storage import space
-
-        print(space.of_whole_study(root, loaded), *costs.absent_files(root, loaded), sep="\n")
     is_for_gpus = size == "published" or studies.OF_PAPER_SIZE & {*names}
+    if is_for_gpus:
+        _say_price(root, loaded)
     scripts = Path(sys.executable).parent
     python = shutil.which("python")
     activate = (
@@ -209,6 +207,24 @@ def _say_kept(merged: Merged) -> None:
             f"Left as it was, although a study defines it otherwise: {kept}. For the study's own "
             "values, give it a workspace of its own."
         )
+
+
+def _say_price(root: Path, loaded: Params) -> None:
+    """Print the GPU hours, the memory and the disk space of all stages of a new workspace."""
+    from pipelines.graph import registry
+    from pipelines.runtime.dvc import cells_file
+    from pipelines.runtime.scheduler.price import stages, text
+    from pipelines.runtime.storage import space
+    from pipelines.workspace import costs
+
+    sys.stdout.flush()  # counting takes a while
+    everything = registry.stages(cells_file.study(root, loaded))
+    price = stages.price(root, loaded, everything)
+    if price.costs:
+        print(*text.lines(price), sep="\n")
+    space.announce(root, loaded, everything, networks=price.networks, refuses=False)
+    for line in costs.absent_files(root, loaded):
+        print(line)
 
 
 def _say_needs(loaded: Params) -> None:

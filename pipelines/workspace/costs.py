@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from pathlib import Path
 
 from pipelines import params
 from pipelines.graph import registry
 from pipelines.graph.registry import schedules
+from pipelines.graph.stage_name import StageName
 from pipelines.graph.study import Study
 from pipelines.params import Params
 from pipelines.params.base import HUB_NAME, is_path
+
+MOST_PIXELS_ON_CPU = 10**9
+"""Total LR pixels above which a training needs a GPU, unless the CPU is explicitly requested.
+
+The shipped recipes for CPUs have at most about 10^7, those of papers at least 8 * 10^9.
+"""
 
 
 def stages(loaded: Params) -> int:
@@ -31,6 +39,20 @@ def pixels(loaded: Params) -> dict[str, float]:
         stage: schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
         for stage, schedule in schedules(loaded).items()
     }
+
+
+def are_for_gpus(loaded: Params, stages: Collection[str]) -> bool:
+    """Whether some of the stages train or test a network that is meant for GPUs.
+
+    That is one whose training is too long for a CPU, or one of a comparison at the published size.
+    """
+    large = {
+        StageName(stage).key for stage, seen in pixels(loaded).items() if seen > MOST_PIXELS_ON_CPU
+    }
+    for place in loaded.compared.values():
+        if loaded.comparisons[place.comparison].size == "published":
+            large.update(place.stages)
+    return any(StageName(stage).keys[0] in large for stage in stages)
 
 
 def footage(loaded: Params) -> list[str]:

@@ -15,14 +15,9 @@ from pipelines.runtime.ray.priority import count_fitting, nodes_without_training
 from pipelines.runtime.resources import parallel_stages
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
+from pipelines.workspace.costs import MOST_PIXELS_ON_CPU
 
 log = logging.getLogger(__name__)
-
-_MOST_PIXELS_ON_CPU = 10**9
-"""Total LR pixels above which a training needs a GPU, unless the CPU is explicitly requested.
-
-The shipped recipes for CPUs have at most about 10^7, those of papers at least 8 * 10^9.
-"""
 
 _MOST_STAGES = 16
 """The most stages that run at a time unasked. Each has a process on the driver's node."""
@@ -155,7 +150,7 @@ def workers_for(schedule: BaseTraining, parameters: int | None = None) -> Worker
     """
     workers = Workers.from_environment(schedule.batch)
     pixels = schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
-    if not workers.gpu and gpus.wanted() is None and pixels > _MOST_PIXELS_ON_CPU:
+    if not workers.gpu and gpus.wanted() is None and pixels > MOST_PIXELS_ON_CPU:
         raise VSRError(
             f"a training of {schedule.iterations:,} steps with batches of {schedule.batch} is "
             "meant for GPUs, and the cluster has none: set VSR_GPUS to the number to wait for, "

@@ -58,6 +58,10 @@ class Times:
             self._overhead[stage] = max(0.0, seconds - (working or seconds))
             write(self._path.with_suffix(".overhead.json"), json.dumps(self._overhead).encode())
 
+    def has_all(self, stages: Iterable[str]) -> bool:
+        """Whether each of the stages has been timed itself."""
+        return all(stage in self._seconds for stage in stages)
+
     def expected(self, stages: Iterable[str]) -> dict[str, float]:
         """Estimate each stage's seconds from its last run, else from the median of its kind.
 
@@ -115,8 +119,13 @@ def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
     return max(alone + (sum(seconds.values()) - alone) / jobs, max(chain.values(), default=0.0))
 
 
-def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
-    """The lines printed before the `todo` stages run: counts by kind, methods and total time."""
+def summary(
+    graph: Graph, todo: set[str], times: Times, jobs: int, priced: str | None = None
+) -> list[str]:
+    """The lines printed before the `todo` stages run: counts by kind, methods and total time.
+
+    `priced` is the time by the stages' price. It is given unless all of them have run here before.
+    """
     counts = Counter(map(kind, sorted(todo)))
     order = [kind(stage) for stage in TopologicalSorter(graph).static_order()]
     kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
@@ -130,7 +139,9 @@ def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
     tested = sorted({keys(stage)[0] for stage in others} - {*trained})
     lines += [f"Methods to train and test: {', '.join(trained)}."] if trained else []
     lines += [f"Methods to test: {', '.join(tested)}."] if tested else []
-    return [*lines, f"Estimated time: {_estimate(graph, todo, times, jobs)}."]
+    is_priced = priced and not times.has_all(todo - times.reused)
+    estimate = priced if is_priced else _estimate(graph, todo, times, jobs)
+    return [*lines, f"Estimated time: {estimate}."]
 
 
 def _estimate(graph: Graph, todo: set[str], times: Times, jobs: int) -> str:

@@ -13,6 +13,7 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from pipelines import params
 from pipelines.clips.datasets import locations
@@ -25,6 +26,7 @@ from pipelines.graph.registry import (
 )
 from pipelines.params import Suite
 from pipelines.restoring.external import checksums
+from pipelines.runtime import ledger
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import cells_file, dvc_lock, lockfile, workspace_lock
 from pipelines.runtime.hooks import report_state
@@ -55,6 +57,9 @@ from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.workspace import costs
 
+if TYPE_CHECKING:
+    from pipelines.runtime.scheduler.price.stages import Price
+
 TIMES = Path(".vsr/times.json")
 """File with the duration of each stage's last run."""
 
@@ -81,7 +86,7 @@ def repro(
             pipeline. A method stands for the stages
             that create it and test it on the pairs of its `suites`; the report follows last.
         suites: the report's tables. A method that is in none of them is tested on every pair.
-        dry: print the plan and run nothing.
+        dry: print the plan and run nothing. Missing footage is then only named.
         pull: download results that the DVC remote already has.
         push: upload the results that the targets need and that it lacks: those of earlier runs at
             once, and the others when their stage ends.
@@ -118,10 +123,11 @@ def repro(
         # With an unknown version of DVC, each stage is only pulled when its turn comes. It is then
         # unknown which stages will run, and so need their weights.
         todo_is_final = not pull or remote.usable()
+        if skip_missing and todo_is_final and not dry:
+            missing |= _missing_weights(root, todo - downstream(graph, set(missing)))
+        for reason in dict.fromkeys(missing.values()):
+            print(f"missing: {reason}.")
         if skip_missing and todo_is_final:
-            missing |= {} if dry else _missing_weights(root, todo - downstream(graph, set(missing)))
-            for reason in dict.fromkeys(missing.values()):
-                print(f"missing: {reason}.")
             reported |= bool(missing) and REPORT in todo
             todo -= downstream(graph, set(missing)) | ({CHECK} if missing else set())
         if not todo and not reported:
@@ -147,12 +153,19 @@ def repro(
             # Side by side, both of two identical experiments would train.
             waiting = {twin: graph[twin] | {first} for twin, first in trainings.twins.items()}
             graph = {**graph, **waiting}
-        print(*summary(graph, everything, times, jobs or 1), *reasons, sep="\n", flush=True)
+        price = _price(root, loaded, todo - times.reused) if loaded else None
+        plan = summary(graph, everything, times, jobs or 1, price.duration() if price else None)
+        print(*plan, *reasons, sep="\n", flush=True)
+        if price:
+            from pipelines.runtime.scheduler.price import text
+
+            print(*text.lines(price), sep="\n", flush=True)
         if loaded and todo_is_final and not (pull and dry):  # else the remote may have the clips
             from pipelines.runtime.storage import space
 
             retrained = set(filter(creates_by_training, todo - times.reused))
-            space.announce(root, loaded, todo, retested=downstream(graph, retrained))
+            retested, networks = downstream(graph, retrained), price.networks if price else None
+            space.announce(root, loaded, todo, retested, networks, refuses=not (dry and price))
         if dry:
             return True
         from pipelines.runtime import tracking
@@ -214,6 +227,15 @@ def repro(
         if failed:
             unrecorded.announce(root, began)
     return not failed
+
+
+def _price(root: Path, loaded: params.Params, stages: Collection[str]) -> Price | None:
+    """The price of stages that are meant for GPUs; None for others, and within a trial."""
+    if ledger.is_trial() or not costs.are_for_gpus(loaded, stages):
+        return None
+    from pipelines.runtime.scheduler.price.stages import price
+
+    return price(root, loaded, stages)
 
 
 def _start_fork_server(stack: ExitStack, stages: Iterable[str] = ()) -> None:

@@ -82,7 +82,7 @@ def select_stages(
         if has_method and not reported:
             wanted |= {REPORT} & graph.keys()
         if not pull:
-            missing = _missing_footage(stages, todo, skip_missing)
+            missing = _missing_footage(stages, todo, skip_missing or dry)
             return Selection(
                 graph, todo, wanted - todo, reported, stages.has_remote, missing, outputs
             )

@@ -125,10 +125,10 @@ def _with_new_footage(
         if all(clip in ingested for clip in names):
             coming |= {clip: ingested[clip] for clip in names}
             continue
-        count, pixels = corpus_sizes.clips_of(whole, corpus.excerpts)
+        count, shape = corpus_sizes.clips_of(whole, corpus.excerpts)
         if corpus.excerpts and whole.name not in chosen:
             names = [clip_name(whole.name, number) for number in range(count)]
-        new = HrClip(corpus.splits.get(whole.name, corpus.split), pixels)
+        new = HrClip(corpus.splits.get(whole.name, corpus.split), shape.pixels)
         coming |= {clip: ingested.get(clip, new) for clip in names}
     return coming
 

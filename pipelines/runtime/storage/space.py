@@ -1,6 +1,7 @@
 """Estimates the disk space that a run needs, and refuses a run that cannot fit.
 
-Only clips and priors are counted. Weights, scores and the report are small beside them.
+Clips and priors are always counted, and networks if the study is for GPUs. Small networks, scores
+and the report take little beside them.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ class Estimate:
         by_corpus: the same, and the frames that are not kept, by the name of the corpus.
         copied_to: a folder on the disk to which DVC copies all outputs; None if it links them.
         peak: the most that the workspace's disk holds at one time, with any copies.
+        in_training: the part of the peak that the checkpoints of a running training take.
         uncounted: descriptions of the corpora and priors whose size is not known.
     """
 
@@ -48,26 +50,55 @@ class Estimate:
     by_corpus: Counter[str] = field(default_factory=Counter)
     copied_to: Path | None = None
     peak: int = 0
+    in_training: int = 0
     uncounted: list[str] = field(default_factory=list)
 
 
+@dataclass
+class Networks:
+    """The bytes that a run's networks add to the disk.
+
+    Attributes:
+        weights: those of all networks, with MLflow's copies.
+        checkpoints: the last states of the trainings that can be made longer.
+        latents: those that are stored to train a decoder.
+        in_training: the most that the checkpoints of one running training take.
+    """
+
+    weights: int = 0
+    checkpoints: int = 0
+    latents: int = 0
+    in_training: int = 0
+
+
 def announce(
-    root: Path, loaded: params.Params, stages: Collection[str], retested: Collection[str] = ()
+    root: Path,
+    loaded: params.Params,
+    stages: Collection[str],
+    retested: Collection[str] = (),
+    networks: Networks | None = None,
+    refuses: bool = True,
 ) -> None:
     """Print the disk space that `stages` need, and check that it is free; see `estimate`.
 
     Nothing is printed if they add no clips, or in a trial, which reads only a few.
+
+    Args:
+        refuses: false if the run may be meant for another machine. A lack of space is then printed.
 
     Raises:
         VSRError: a disk has too little free space, unless `VSR_CHECK_DISK` is 0.
     """
     if ledger.is_trial():
         return
-    needed = estimate(root, loaded, stages, retested)
+    needed = estimate(root, loaded, stages, retested, networks)
     if needed.peak or needed.uncounted:
         print(_describe(root, needed), flush=True)
-    if settings.CHECK_DISK.get():
-        _check(root, loaded, needed)
+    lack = _lack_of_space(root, loaded, needed) if settings.CHECK_DISK.get() else None
+    if lack and refuses:
+        raise VSRError(lack)
+    if lack:
+        print(f"It cannot run here: {lack}", flush=True)
 
 
 def announce_in_stage(root: Path, loaded: params.Params, ingesting: str | None = None) -> None:
@@ -79,23 +110,23 @@ def announce_in_stage(root: Path, loaded: params.Params, ingesting: str | None =
     if settings.REFRESHED.get() == str(root):
         return
     locked = lockfile.read(root)
+    unavailable = cells_file.study(root, loaded).unavailable
     stages = []
     for stage, corpus, _ in _writers(root, loaded):
-        if corpus == ingesting or (ingesting is None and stage not in locked):
+        is_due = corpus == ingesting or (ingesting is None and stage not in locked)
+        if is_due and corpus not in unavailable:
             stages.append(stage)
     announce(root, loaded, stages)
 
 
-def of_whole_study(root: Path, loaded: params.Params) -> str:
-    """The plan's line on disk space, for all stages of a new workspace."""
-    stages = [stage for stage, _, _ in _writers(root, loaded)]
-    return _describe(root, estimate(root, loaded, stages))
-
-
 def estimate(
-    root: Path, loaded: params.Params, stages: Collection[str], retested: Collection[str] = ()
+    root: Path,
+    loaded: params.Params,
+    stages: Collection[str],
+    retested: Collection[str] = (),
+    networks: Networks | None = None,
 ) -> Estimate:
-    """Estimate the bytes that the `stages` will add to a workspace.
+    """Estimate the bytes that the `stages` will add to a workspace, with those of their `networks`.
 
     A stage whose earlier outputs are in DVC's cache reuses their clips. It counts only with the
     shards that change, or else as far as its corpus has grown. That does not hold for the `retested`
@@ -104,13 +135,13 @@ def estimate(
     """
     writers = [writer for writer in _writers(root, loaded) if writer[0] in stages]
     needed = Estimate()
-    if not writers:
+    if not writers and not networks:
         return needed
     stored = _stored_outputs(root)
     measured_sizes: dict[str, CorpusSize] = {}
     ingest = kind_writing(layout.HR)
     for name in dict.fromkeys(corpus for _, corpus, _ in writers):
-        if measured := _measure(root, loaded, name, is_ingested=ingest.stage(name) not in stages):
+        if measured := corpus_sizes.measure(root, loaded, name, ingest.stage(name) not in stages):
             measured_sizes[name] = measured
         else:
             needed.uncounted.append(f"the corpus {name}")
@@ -144,6 +175,12 @@ def estimate(
             needed.by_corpus[name] += size - done
             if output.is_kept:
                 needed.by_content[output.content] += size - done
+    if networks:
+        needed.by_content.update(
+            latents=networks.latents, weights=networks.weights, checkpoints=networks.checkpoints
+        )
+        needed.in_training = networks.in_training
+        needed.peak = max(needed.peak, copies * needed.by_content.total() + needed.in_training)
     return needed
 
 
@@ -152,16 +189,6 @@ def _writers(root: Path, loaded: params.Params) -> Iterator[tuple[str, str, Entr
     for stage, entry in registry.stages(cells_file.study(root, loaded)).items():
         if entry.corpus and registry.kind_of(stage).stores:
             yield stage, entry.corpus, entry
-
-
-def _measure(root: Path, loaded: params.Params, name: str, is_ingested: bool) -> CorpusSize | None:
-    """The size of a corpus, or None if it is not known. The stages report what is wrong with it."""
-    if is_ingested:
-        with suppress(VSRError):
-            return corpus_sizes.of_ingested(root, name, loaded.corpora[name])
-    with suppress(VSRError):
-        return corpus_sizes.of_footage(root, loaded.corpora[name])
-    return None
 
 
 def _stored_outputs(root: Path) -> dict[str, dict[str, int]]:
@@ -200,30 +227,35 @@ def _describe(root: Path, needed: Estimate) -> str:
             amount += f" ({listed})"
         if needed.peak > 1.05 * sum(parts.values()):
             amount += f", and up to {naturalsize(needed.peak)} during the run"
+            if needed.in_training:
+                amount += f", with {naturalsize(needed.in_training)} of a training's checkpoints"
     line = f"Disk space: {amount}; {naturalsize(shutil.disk_usage(root).free)} are free."
     if needed.uncounted:
         line += f" Not counted: {', '.join(dict.fromkeys(needed.uncounted))}."
     return line
 
 
-def _check(root: Path, loaded: params.Params, needed: Estimate) -> None:
-    """Raise `VSRError` if the workspace's disk, or that of DVC's cache, has too little room."""
+def _lack_of_space(root: Path, loaded: params.Params, needed: Estimate) -> str | None:
+    """The message if the workspace's disk, or that of DVC's cache, has too little room."""
     by_folder = {root: needed.peak}
     if needed.copied_to and needed.copied_to != root:
         by_folder[needed.copied_to] = needed.by_content.total()
     for folder, size in by_folder.items():
         free = shutil.disk_usage(folder).free
         if size > free:
-            [(largest, _)] = needed.by_corpus.most_common(1)
-            raise VSRError(
+            return (
                 f"the run needs about {naturalsize(size)}, but the disk of {folder} has "
-                f"{naturalsize(free)} free: {_advice(root, loaded, largest, needed)}, or free some "
+                f"{naturalsize(free)} free: {_advice(root, loaded, needed)}, or free some "
                 "space (see docs/disk.md)."
             )
+    return None
 
 
-def _advice(root: Path, loaded: params.Params, name: str, needed: Estimate) -> str:
-    """How to make a run smaller, in which the corpus `name` takes the most space."""
+def _advice(root: Path, loaded: params.Params, needed: Estimate) -> str:
+    """How to make a run smaller, by the corpus that takes the most space."""
+    if 2 * needed.by_corpus.total() < needed.by_content.total() or not needed.by_corpus:
+        return "train fewer or smaller networks, move the workspace to a larger disk"
+    [(name, _)] = needed.by_corpus.most_common(1)
     corpus = loaded.corpora[name]
     if isinstance(corpus, params.Footage) and corpus.kind == "videos" and not corpus.excerpts:
         example = "excerpts: {frames: 15, per_video: 8, height: 360}"

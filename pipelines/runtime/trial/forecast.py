@@ -20,10 +20,12 @@ from pipelines.runtime.dvc import cells_file, lockfile
 from pipelines.runtime.dvc.stage_graph import Graph, StageGraph
 from pipelines.runtime.ledger import Work
 from pipelines.runtime.scheduler import plan, repro
+from pipelines.runtime.scheduler.price import tasks, trials
 from pipelines.runtime.storage import cache_copies
 from pipelines.runtime.trial import sample
 from pipelines.support.console.progress import format_duration
 from pipelines.support.disk.downloads import check_room
+from pipelines.workspace import costs
 
 
 @dataclass
@@ -89,6 +91,8 @@ def _add(estimate: Estimate, work: Work, seconds: float, workers: float = 1) -> 
 def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
     """Print the forecast for the workspace `root` from its trial in `scratch`.
 
+    Its GPU times are kept, and replace the counted ones in later plans.
+
     Raises:
         VSRError: the results would not fit on the workspace's disk.
     """
@@ -96,6 +100,9 @@ def show(root: Path, scratch: Path, loaded: Params, jobs: int | None) -> None:
     schedules = {name: each for name, each in registry.schedules(loaded).items() if name in entries}
     cluster = _cluster(jobs, list(schedules.values()))
     estimates = _estimates(root, scratch, loaded, entries, cluster)
+    on_gpus = {name: each.gpus for name, each in estimates.items() if each.gpus}
+    if costs.are_for_gpus(loaded, on_gpus):
+        trials.keep(root, tasks.of_stages(root, loaded, on_gpus), on_gpus)
     with closing(StageGraph(scratch)) as stages:
         graph = stages.needs
     print("\nThe trial passed. Forecast of the whole run, with the stages that are finished:\n")

@@ -51,7 +51,7 @@ def run(root: Path, loaded: Params, arguments: Sequence[str], jobs: int | None, 
     if pull and absent:
         repro(root, 1, map(kind_writing(layout.HR).stage, absent), pull=True, skip_missing=True)
     print(
-        f"Trial: {sample.CLIPS} clips of each split and {STEPS} steps of each training. Its scores mean nothing, and nothing of it is kept.",
+        f"Trial: {sample.CLIPS} clips of each split and {STEPS} steps of each training. Its scores mean nothing, and none of its results is kept.",
         flush=True,
     )
     # There, relative paths and the hashes of footage work as in DVC's own copies of a workspace.

@@ -1,7 +1,7 @@
 """Estimates the GPU memory of a training step, without data, weights or a GPU.
 
 The training's losses run forwards and backwards on one sample on the meta device, see
-`Allocations`. That counts every tensor, in float32. It does not count CUDA itself, the workspaces
+`counter.py`. That counts every tensor, in float32. It does not count CUDA itself, the workspaces
 of kernels, the gaps between tensors or prefetched batches; `RESERVE` allows for these.
 
 The estimate is the sum of all weights with their gradients, Adam's moments and moving averages, and
@@ -26,18 +26,16 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from models import Network
-from models.native import private_torch
 from pipelines import networks, params
 from pipelines.degradations.draw import scale_of
 from pipelines.params import Training
 from pipelines.params.optimisation import OwnLoss
 from pipelines.priors import kinds
-from pipelines.restoring.meta_counters import Allocations
-from pipelines.support.patching import replaced
 from pipelines.training.batches.batch import Batch
 from pipelines.training.batches.dropped_frames import fed_frames
 from pipelines.training.batches.latents import LATENTS, TwoStages
 from pipelines.training.batches.samplers import SHARPENED, View
+from pipelines.training.costs.counter import Counter, counting
 from pipelines.training.learners import Learner
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.objectives import losses, objective
@@ -77,30 +75,47 @@ def estimate(method: str, options: Mapping[str, object], training: Training) -> 
     Raises:
         VSRError: the network does not exist, or the recipe does not fit it.
     """
-    with (
-        Allocations() as allocations,
-        replaced(F, "scaled_dot_product_attention", _attention(F.scaled_dot_product_attention)),
-    ):
-        with META:
-            network = networks.restorer(networks.create(method, **options))
-            network.to(META)  # foreign networks are created on the CPU
-            _keep_frozen_parts(network)
-            task = (_MetaTransfer if training.meta else _Restoration)(network, training)
-        gc.collect()
-        allocations.reset_peak()
-        _step(task)
-        gc.collect()
-        return Memory(
-            allocations.kept + sum(map(_optimiser_and_average, task.learners)), allocations.peak
-        )
+    with counting() as counter:
+        task = task_without_data(method, options, training)
+        return count_step(task, counter)
 
 
-def _step(task: Restoration) -> None:
-    """Run the forward and backward passes of one `loop.fit` step, on one sample.
+def network_without_weights(method: str, options: Mapping[str, object]) -> Network:
+    """Create a network on the meta device. Raises like `networks.create`."""
+    with META:
+        return networks.create(method, **options).to(META)  # foreign ones are created on the CPU
 
-    The gradients stay allocated, as they do from one micro-batch to the next.
+
+def task_without_data(
+    method: str, options: Mapping[str, object], training: Training
+) -> Restoration:
+    """Create a training task on the meta device, whose batches have one sample."""
+    network = networks.restorer(network_without_weights(method, options))
+    with META:
+        _keep_frozen_parts(network)
+        return (_MetaTransfer if training.meta else _Restoration)(network, training)
+
+
+def count_step(task: Restoration, counter: Counter, samples_latents: bool = False) -> Memory:
+    """Run the forward and backward passes of the last step of `loop.fit`, and return its memory.
+
+    The task must have been created under the `counter`, which then also has the step's work. The
+    gradients stay allocated, as they do from one micro-batch to the next.
+
+    Args:
+        samples_latents: a decoder gets no stored latents, and so samples them in the step.
     """
+    gc.collect()
+    counter.reset_peak()
+    _step(task, samples_latents)
+    gc.collect()
+    return Memory(counter.kept + sum(map(optimiser_and_average, task.learners)), counter.peak)
+
+
+def _step(task: Restoration, samples_latents: bool) -> None:
     batch = task.batch(0, range(1), META)
+    if samples_latents:
+        batch.pop(LATENTS, None)
     task.begin_step(task.training.iterations - 1)
     for learner in task.learners:
         for other in task.learners:
@@ -109,7 +124,7 @@ def _step(task: Restoration) -> None:
         torch.stack(list(task.loss(learner.name, batch).values())).sum().backward()
 
 
-def _optimiser_and_average(learner: Learner) -> int:
+def optimiser_and_average(learner: Learner) -> int:
     """Return the bytes of a learner's two Adam moments and of its moving average."""
     parameters = list(learner.network.parameters())
     averaged = [] if learner.learning.ema is None else [*parameters, *learner.network.buffers()]
@@ -139,38 +154,6 @@ def _keep_frozen_parts(network: Network) -> None:
         # Training the decoder does not need the denoiser, but validation loads it.
         if isinstance(network, TwoStages):
             part.module(torch.empty(0, device=META))
-
-
-def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
-    """Wrap the attention function so that it allocates memory as CUDA does in float32.
-
-    Where the shapes allow it, CUDA's fused kernel keeps no matrix of scores; the meta device would.
-
-    The function has to be replaced in its module. A `TorchFunctionMode` is inactive inside
-    `backward`, so it would miss the calls that gradient checkpointing repeats there.
-    """
-
-    def attend(
-        query: Tensor,
-        key: Tensor,
-        value: Tensor,
-        attn_mask: Tensor | None = None,
-        *rest: object,
-        **options: object,
-    ) -> Tensor:
-        parts = query, key, value
-        fused = all(
-            x.dim() == 4
-            and x.shape[:2] == query.shape[:2]
-            and x.shape[-1] % 4 == 0
-            and x.stride(-1) == 1
-            for x in parts
-        )
-        if not (private_torch.KNOWN and query.is_meta and fused and attn_mask is None):
-            return plain(*parts, attn_mask, *rest, **options)
-        return torch.ops.aten._scaled_dot_product_efficient_attention(*parts, None, True)[0]
-
-    return attend
 
 
 class Shapes:

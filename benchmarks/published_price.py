@@ -61,9 +61,9 @@ def methods_of(loaded: Params, price: Price) -> dict[str, list[Cost]]:
     methods: dict[str, list[Cost]] = {title: [] for title in titles.values()}
     for cost in price.costs:
         if cost.task.purpose in (tasks.TRAININGS, tasks.LATENTS):
-            methods.setdefault(titles.get(StageName(cost.task.stage).key, "others"), []).append(
-                cost
-            )
+            methods.setdefault(
+                titles.get(StageName(cost.task.stage).key, "searches and parts"), []
+            ).append(cost)
     return methods
 
 

@@ -210,18 +210,19 @@ def _say_kept(merged: Merged) -> None:
 
 
 def _say_price(root: Path, loaded: Params) -> None:
-    """Print the GPU hours, the memory and the disk space of all stages of a new workspace."""
+    """Print the GPU hours, the memory and the disk space of a new workspace for GPUs."""
     from pipelines.graph import registry
     from pipelines.runtime.dvc import cells_file
     from pipelines.runtime.scheduler.price import stages, text
     from pipelines.runtime.storage import space
     from pipelines.workspace import costs
 
-    sys.stdout.flush()  # counting takes a while
     everything = registry.stages(cells_file.study(root, loaded))
+    if not costs.are_for_gpus(loaded, everything):  # it only tests pretrained networks
+        return
+    sys.stdout.flush()  # counting takes a while
     price = stages.price(root, loaded, everything)
-    if price.costs:
-        print(*text.lines(price), sep="\n")
+    print(*text.lines(price), sep="\n")
     space.announce(root, loaded, everything, networks=price.networks, refuses=False)
     for line in costs.absent_files(root, loaded):
         print(line)

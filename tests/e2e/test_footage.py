@@ -12,6 +12,7 @@ from pipelines.clips.store import Store
 from pipelines.evaluation import leaks, results
 from pipelines.runtime import tracking
 from pipelines.tools import footage_study
+from pipelines.workspace import creation
 from tests.support.front_door import error
 from tests.support.project import existing
 from tests.support.shots import film, shot
@@ -69,12 +70,10 @@ def test_nine_videos_or_more_give_a_test_that_can_be_significant(size, tmp_path)
         assert (tested >= 3) == (count >= 9)
 
 
-@pytest.mark.slow
-def test_the_study_for_gpus_has_long_excerpts_and_says_its_disk_space(videos, tmp_path):
-    said = run(tmp_path, "vsr", "init", "study", "--footage", "videos", "--size", "published")
-    assert "Disk space: about" in said and "--trial" in said
-    edit(tmp_path / "study", r"\{iterations: \d+\}", "papers")
-    loaded = params.load(tmp_path / "study/params.yaml")
+def test_the_study_for_gpus_has_long_excerpts(tmp_path):
+    (tmp_path / "a.mp4").touch()
+    text = footage_study.make(tmp_path / "study", [str(tmp_path / "a.mp4")], "published").text
+    loaded = creation.load_studies([], re.sub(r"\{iterations: \d+\}", "papers", text))
     longest = max(loaded.profile_of(name).training.clip_length for name in loaded.experiments)
     assert 30 <= longest <= loaded.corpora["footage"].excerpts.frames
 

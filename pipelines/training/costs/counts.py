@@ -43,8 +43,8 @@ def of_step(
     weights = _weights(task.network)
     untrained = _bytes(task.learners[0].frozen_weights(training.iterations).values())
     trained = weights - untrained
-    # Beside the weights, a checkpoint has Adam's two moments, and any averaged and best weights.
-    state = trained * (3 + (training.ema is not None) + (training.keep == "best"))
+    # Beside the weights, a checkpoint has Adam's two moments, and any moving average.
+    state = trained * (3 + (training.ema is not None))
     state += sum(3 * _weights(learner.network) for learner in task.learners[1:])
     return Sample(
         work=work,

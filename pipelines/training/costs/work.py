@@ -47,7 +47,7 @@ class Sample(BaseModel):
         resident: the GPU memory that does not grow with the batch, with the allowance for CUDA.
         peak, half_peak: the GPU memory of the sample, in float32 and under autocast.
         weights: the file of the trained network.
-        state: one checkpoint, without the weights that are never trained.
+        state: one checkpoint, without the best weights so far and those that are never trained.
         untrained: those weights, which are written once beside the checkpoints.
         parts: the frozen pretrained parts, which are downloaded and in no file of the workspace.
     """
@@ -64,6 +64,10 @@ class Sample(BaseModel):
     def step(self, batch: int, at_once: int) -> Work:
         """The work of a step on `batch` samples, of which `at_once` share their kernels."""
         return replace(self.work * batch, kernels=self.work.kernels * -(-batch // at_once))
+
+    def checkpoint(self, keeps_best: bool) -> int:
+        """The bytes of a checkpoint, which also has the best weights if the training keeps those."""
+        return self.state + keeps_best * (self.weights - self.untrained)
 
     def memory(self, samples: int, precision: TrainingPrecision) -> int:
         """The GPU memory of a step that computes so many `samples` at a time."""

@@ -14,7 +14,7 @@ from benchmarks import step_memory
 from models.common.frozen import Frozen
 from pipelines import networks, params
 from pipelines.restoring.meta_counters import Allocations
-from pipelines.training.costs import memory
+from pipelines.training.costs import counter
 from pipelines.training.costs.memory import RESERVE, Memory, estimate
 from tests.support.front_door import Vsr, error
 from tests.support.moving import training
@@ -113,7 +113,7 @@ def test_a_frozen_part_counts_once(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_attention_keeps_no_scores() -> None:
     with Allocations() as allocations:
         x = torch.empty(1, 2, 1024, 8, device="meta", requires_grad=True)
-        attended = memory._attention(F.scaled_dot_product_attention)(x, x, x)
+        attended = counter.fused(F.scaled_dot_product_attention)(x, x, x)
         assert attended.shape == x.shape and allocations.kept < 3 * x.nbytes
 
 

@@ -40,7 +40,8 @@ _QUESTIONS_PER_PROCESS = 6  # fewer do not pay for its imports
 
 _WITHOUT_COST = {
     *("iterations", "batch", "precision", "seed", "samples_after", "rate", "final_rate", "warmup"),
-    *("periods", "schedule", "validate_every", "validate_on", "patience", "groups"),
+    *("periods", "schedule", "validate_every", "validate_on", "validate_by", "patience", "keep"),
+    *("optimiser", "clip_gradients", "groups"),
 }
 """The keys of a recipe that do not change the counts of one sample; see `_effective` on `groups`."""
 

@@ -110,11 +110,12 @@ def _price_training(cost: Cost, sample: Sample, total: Price) -> None:
         sample.memory(1, schedule.precision),
     )
     networks = total.networks
+    checkpoint = sample.checkpoint(isinstance(schedule, Training) and schedule.keep == "best")
     networks.weights += 2 * sample.weights  # MLflow has a copy
     if not has_cosine_over_all_steps(schedule):  # it can be made longer, so its last state is kept
-        networks.checkpoints += sample.state + sample.untrained
+        networks.checkpoints += checkpoint + sample.untrained
     # While a checkpoint is written, the two before it still exist.
-    networks.in_training = max(networks.in_training, 3 * sample.state + sample.untrained)
+    networks.in_training = max(networks.in_training, 3 * checkpoint + sample.untrained)
     if sample.parts:
         total.downloads[task.question.network] = sample.parts
 

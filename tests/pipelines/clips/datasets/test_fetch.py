@@ -305,12 +305,11 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
     creation.create(tmp_path / "work", creation.params_of(["benchmark"]).text)
     monkeypatch.chdir(tmp_path / "work")
     assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(
-        vsr("repro", "--dry")
+        vsr("repro")
     )
-    assert (
-        "missing: datasets/Vid4 does not exist: run `vsr fetch vid4`"
-        in vsr("repro", "--dry", "--skip-missing").out
-    )
+    plan = vsr("repro", "--dry").out
+    assert "missing: datasets/Vid4 does not exist: run `vsr fetch vid4`" in plan
+    assert "1 ingest" in plan and "HR clips 191.9 MB" in plan  # by the published shapes
     monkeypatch.setenv("VSR_DATA", str(tmp_path / "mine"))
     assert vsr("repro", "--dry").code == 0 and not server.starts
     assert (tmp_path / "work" / params.load().corpora["vid4"].source).samefile(

@@ -13,13 +13,18 @@ from pipelines.clips import discovery, places
 from pipelines.params.comparisons.schema import Size
 from pipelines.params.comparisons.table import table
 from pipelines.report.analysis.statistics import FEWEST
+from pipelines.support import settings
 from pipelines.support.console.notes import counted
 from pipelines.support.errors import VSRError
+from pipelines.support.machine import cuda
 
 LINKS = Path("footage")
 """The workspace's folder of links to the footage, if that is not one folder already."""
 
 _MAX_TEST, _MAX_VALIDATION = 12, 3
+
+STEPS_ON_A_GPU = 10_000
+"""The budget of the small networks if a GPU trains them. A step takes 13 to 25 ms on an H200."""
 
 
 @dataclass(frozen=True)
@@ -47,7 +52,7 @@ _SIZINGS = {
         frames=7,
         sides="height: 256, width: 384",
         tested=0.3,
-        about="Small networks, fine-tuned on a CPU. For GPUs, make a study with `vsr init --size published`.",
+        about="Small networks, which a CPU can fine-tune. For the papers' own, make a study with `vsr init --size published`.",
     ),
     # STAR's own recipe has the longest samples, of 32 frames, and the largest, of 512 pixels.
     "published": _Sizing(
@@ -101,6 +106,14 @@ def make(root: Path, footage: Sequence[str], size: Size = "small") -> FootageStu
     # No difference is significant on fewer videos, but most of them should be trained on.
     fewest = FEWEST if count >= 3 * FEWEST else 1
     test = min(_MAX_TEST, max(fewest, round(count * sizing.tested)))
+    iterations, about_budget = table().budgets[size]["iterations"], "One budget for all methods."
+    is_for_a_gpu = size == "small" and _has_gpu()
+    if is_for_a_gpu:
+        about_budget = (
+            "One budget for all methods, chosen for a GPU: a few minutes each on an H200. "
+            f"Without a GPU, set {iterations}."
+        )
+        iterations = STEPS_ON_A_GPU
     text = Template(Path(__file__).with_suffix(".yaml").read_text(encoding="utf-8")).substitute(
         kind=kind,
         source=json.dumps(source, ensure_ascii=False),  # JSON's strings are also YAML's
@@ -109,16 +122,27 @@ def make(root: Path, footage: Sequence[str], size: Size = "small") -> FootageStu
         priors="{{sam: {sam}, raft: {raft}}}".format(**table().priors[size]),
         about_size=sizing.about,
         size=size,
-        iterations=table().budgets[size]["iterations"],
+        about_budget=about_budget,
+        iterations=iterations,
     )
     found = counted(count, "video") if kind == "videos" else f"{counted(count, 'folder')} of frames"
     amount = f"{found}, up to {counted(per_video, 'excerpt')} of {sizing.frames} frames from each"
+    if is_for_a_gpu:
+        amount += f", and a budget of {iterations:,} steps for a GPU"
     if count > 2 * sizing.excerpts:
         amount += (
             f". That is {count / sizing.excerpts:.0f} times what the study is sized for, so expect "
             "it to take that much longer, or `exclude` videos in params.yaml"
         )
     return FootageStudy(text, links, amount)
+
+
+def _has_gpu() -> bool:
+    """Whether trainings will get a GPU: by `VSR_GPUS` if that is set, or else on this machine."""
+    if (wanted := settings.GPUS.get()) is not None:
+        return wanted > 0
+    # PyTorch takes seconds to import, so it is only asked about a GPU that the driver has found.
+    return cuda.driver_version() is not None and cuda.usable()
 
 
 def _checked(root: Path, typed: str) -> Path:

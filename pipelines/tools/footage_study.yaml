@@ -16,7 +16,7 @@ comparisons:
     corpus: footage
     # All downscale by 4: bicubic; blur; anisotropic kernels; x264 at CRF 25; every second frame. Their steps are in recipes/degradations.yaml.
     degradations: [bi_x4, bd_x4, aniso_x4, crf25_x4, bi_x4_t2]
-    # One budget for all methods. It also takes `batch`, `crop` and `clip_length`.
+    # $about_budget It also takes `batch`, `crop` and `clip_length`.
     training: {iterations: $iterations}
     # With several seeds, the table has the spread of each row, and says which leads are significant.
     seeds: [0]

@@ -11,8 +11,10 @@ from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.evaluation import leaks, results
 from pipelines.runtime import tracking
+from pipelines.support.machine import cuda
 from pipelines.tools import footage_study
 from pipelines.workspace import creation
+from tests.pipelines.runtime.ray.test_sharing import install_driver
 from tests.support.front_door import error
 from tests.support.project import existing
 from tests.support.shots import film, shot
@@ -68,6 +70,29 @@ def test_nine_videos_or_more_give_a_test_that_can_be_significant(size, tmp_path)
         study = footage_study.make(tmp_path / "study", [str(tmp_path / "videos")], size)
         tested = int(re.search(r"test: (\d+)", study.text)[1])
         assert (tested >= 3) == (count >= 9)
+
+
+@pytest.mark.parametrize(
+    ("driver", "is_usable", "variable", "steps"),
+    [
+        ([], None, "", 150),
+        (["580.65.06"], True, "", 10_000),
+        (["470.82"], False, "", 150),
+        (["580.65.06"], None, "0", 150),
+        ([], None, "8", 10_000),
+    ],
+)
+def test_a_gpu_gets_a_larger_budget(driver, is_usable, variable, steps, tmp_path, monkeypatch):
+    install_driver(monkeypatch, tmp_path, *driver)
+    monkeypatch.setenv("VSR_GPUS", variable)
+    if is_usable is None:  # PyTorch must not be asked
+        monkeypatch.delattr(cuda, "usable")
+    else:
+        monkeypatch.setattr(cuda, "usable", lambda: is_usable)
+    (tmp_path / "a.mp4").touch()
+    study = footage_study.make(tmp_path / "study", [str(tmp_path / "a.mp4")])
+    assert f"training: {{iterations: {steps}}}" in study.text
+    assert ("chosen for a GPU" in study.text) == ("for a GPU" in study.size) == (steps > 150)
 
 
 def test_the_study_for_gpus_has_long_excerpts(tmp_path):
@@ -128,7 +153,7 @@ def test_every_cell_of_the_study_has_a_score(videos, tmp_path, monkeypatch):
     root = tmp_path / "study"
     edit(root, "sam: sam2_tiny, raft: raft_small", "sam: felzenszwalb, raft: dis")
     edit(root, r"height: 256, width: 384", "height: 96")
-    edit(root, "iterations: 150", "iterations: 12, crop: 16")
+    edit(root, r"iterations: \d+", "iterations: 12, crop: 16")
     run(root, "dvc", "repro")
     scored = {(c.method, c.degradation) for c in results.load(root / "results") if c.applicable}
     for suite in params.load(root / "params.yaml").suites.values():

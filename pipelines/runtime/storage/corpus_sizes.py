@@ -94,7 +94,7 @@ def measure(
             return of_ingested(root, name, corpus)
     with suppress(VSRError):
         return of_footage(root, corpus)
-    return as_published(corpus)
+    return None if (root / corpus.source).exists() else as_published(corpus)
 
 
 def as_published(corpus: params.Corpus) -> MeasuredCorpus | None:

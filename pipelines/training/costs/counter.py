@@ -77,11 +77,10 @@ class Counter(Allocations):
         """
         allocated = {number for number, size in self._changes if size > 0}
         temporary = allocated - {number for number, _ in self._live.values()}
-        changes = [
-            size // 2 if number in self._halved else size
-            for number, size in self._changes
-            if number in temporary
-        ]
+        changes = []
+        for number, size in self._changes:
+            if number in temporary:
+                changes.append(size // 2 if number in self._halved else size)
         return max(accumulate(changes), default=0)
 
     def __torch_dispatch__(

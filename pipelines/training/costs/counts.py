@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from functools import cache, partial
 from itertools import chain
+from typing import cast
 
 import torch
 from torch import Tensor, nn
@@ -134,7 +135,7 @@ def of_latents(method: str, options: Mapping[str, object], shape: Shape) -> Clip
     return Clip(
         work=work * (_frames_in_chunks(frames, network.chunk, 0) / chunk),
         precision="float32",
-        stored=round(2 * cells * network.latents),  # type: ignore[operator]
+        stored=round(2 * cells * cast(int, network.latents)),  # in float16
     )
 
 

@@ -29,8 +29,10 @@ def lines(price: Price) -> list[str]:
 def _of_training(cost: Cost) -> tuple[str, ...]:
     name, steps = StageName(cost.task.stage).key, f"{cost.task.amount:,.0f}"
     arithmetic = _rounded(cost.step.flop / 1e12) if cost.step else "?"
-    whole, least = (f"{size / 1e9:,.0f}" for size in cost.memory) if cost.memory else ("?", "?")
-    return name, steps, arithmetic, _hours([cost]), whole, least, _bases([cost])
+    memory = ["?", "?"]
+    if cost.memory:
+        memory = [f"{size / 1e9:,.0f}" for size in cost.memory]
+    return name, steps, arithmetic, _hours([cost]), *memory, _bases([cost])
 
 
 def _hours(costs: Sequence[Cost]) -> str:

@@ -9,8 +9,8 @@ tf32: 495.0e+12
 half: 989.0e+12
 
 # The measurements of "On a GPU" in benchmarks/README.md, each with the counts of the code that was measured.
-# To add a step, time it with `python -m benchmarks.gpu published`. `python -m benchmarks.published_price --timings`
-# prints its line without the seconds.
+# `python -m benchmarks.published_price --timings` prints such a line for each training, without the seconds. Time the
+# same step: `python -m benchmarks.gpu published` leaves out perceptual losses and trains pretrained parts, as SDATC has.
 timings:
   - {step_of: basicvsr.published, precision: torch_default, work: {convolutions: 1.905e+13, products: 0, traffic: 2.462e+11, kernels: 12223}, seconds: 0.333}
   - {step_of: basicvsr.published, precision: bfloat16, work: {convolutions: 1.905e+13, products: 0, traffic: 2.462e+11, kernels: 12223}, seconds: 0.198}

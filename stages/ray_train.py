@@ -27,11 +27,12 @@ from pipelines.support.disk import files
 from pipelines.support.errors import Diverged
 from pipelines.training import (
     failures,
+    history,
     loop,  # noqa: F401  the workers run it, so the stage's fingerprint must have it
     saved_network,
     search,
 )
-from pipelines.training.monitoring import Points
+from pipelines.training.monitoring import NEIGHBOURS_GAIN, Points
 from pipelines.training.optimisation import own_schedule, schedules
 from pipelines.training.optimisation.selection import describe
 from pipelines.training.saved_network import Record
@@ -101,7 +102,7 @@ def train(
         `file` is the last training state, or the weights file of a reused training.
 
         Returns:
-            The completed record; notes on how the training ended; the result of the long clip as
+            The completed record; notes on how the training ended; the saved weights' scores as
             points for MLflow's curves; and whether the network restores clips, which a flow network
             does not.
         """
@@ -110,10 +111,12 @@ def train(
             outcome = earlier.record.get("kept")
             failed = earlier.record.get("failures", [])
             steps_ran = earlier.record.get("steps_ran")
+            validated = history.of_record(earlier.record)
         else:
             state = load(file)
             weights = final_weights(state)
             steps_ran = state.get("steps_ran")
+            validated = history.of_state(state, schedule)
             outcome = state.get("selection", {}).get("outcome")
             # The few steps of a trial show nothing, and an earlier release's state has no evidence.
             evidence = None if is_trial or is_point else state.get("evidence")
@@ -142,9 +145,13 @@ def train(
             psnr = earlier.record.get("validation_psnr", psnr)
         if psnr is not None and split == "validation":
             record["validation_psnr"] = psnr
-        points = {}
+        if split == "validation":
+            record.update(validated)
+        points: Points = {}
+        if (gain := validated.get("neighbours_gain")) is not None:
+            points[steps] = {f"{split}/{NEIGHBOURS_GAIN}": gain}
         if long is not None and (loss := long.try_loss(network)) is not None:
-            points[steps] = {f"{split}/long_clip_loss": loss}
+            points.setdefault(steps, {})[f"{split}/long_clip_loss"] = loss
             show(diverging := long_clip.describe(loss))
             record["notes"] += diverging
         return saved_network.write(out, network, record), notes, points, network.restores

@@ -29,6 +29,7 @@ from ruamel.yaml.scalarfloat import ScalarFloat
 
 from pipelines import params
 from pipelines.params.inheritance import DEFAULTS
+from pipelines.support import checkout
 from pipelines.support.disk import atomic
 from pipelines.support.disk.atomic import temporary_path
 from pipelines.support.errors import VSRError
@@ -282,6 +283,8 @@ def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
             Path(folder, file).write_text(
                 texts.get(file) or (root / file).read_text(encoding="utf-8"), encoding="utf-8"
             )
+        # A comparison may list a file of this folder.
+        Path(folder, checkout.NETWORKS).symlink_to(root.resolve() / checkout.NETWORKS)
         if DEFAULTS in texts:
             Path(folder, DEFAULTS).write_text(texts[DEFAULTS], encoding="utf-8")
         elif (root / DEFAULTS).is_file():

@@ -28,6 +28,7 @@ METHODS_OWN = frozenset(
         *("method", "profile", "prior", "drop_frames"),  # the network and its inputs
         *("losses", "meta", "ema", "groups", "clip_gradients"),  # what it learns, and how
         *("optimiser", "rate", "final_rate", "schedule", "periods", "warmup"),
+        *("search", "point"),  # how those were chosen
         *("precision", "recompute", "compile"),  # how a step is computed
     }
 )
@@ -135,17 +136,19 @@ def _over_steps(course: Sequence[tuple[str, int]]) -> str:
 
 def _of_stages(params: Params, budget: Budget) -> Iterator[dict[str, object]]:
     """Yield the settings of each stage that count. Those with the same effect are spelt alike."""
-    generated = {name for place in params.compared.values() for name in place.stages}
+    validations: dict[str, int] = {}
+    for place in params.compared.values():
+        validations |= dict.fromkeys(place.stages, params.comparisons[place.comparison].validations)
     done = 0
     for stage in budget.stages:
         recipe = stage.training
         values = _settings(stage)
         values["samples_after"] = (recipe.samples_after or 0) - done
-        is_by_rule = recipe.validate_every == validation_spacing(recipe.iterations)
+        count = validations.get(stage.name)
         if not recipe.selects:
             values["validate_every"] = None  # it then changes only the curves
-        elif stage.name in generated and is_by_rule:
-            values["validate_every"] = validation_spacing(budget.steps)  # one rule for all
+        elif count and recipe.validate_every == validation_spacing(recipe.iterations, count):
+            values["validate_every"] = validation_spacing(budget.steps, count)  # one rule for all
         yield values
         done += recipe.iterations
 
@@ -174,6 +177,8 @@ def _initial_checkpoint(params: Params, budget: Budget) -> str:
     shipped = {method.small.weights for method in table().methods.values()}
     parts = set()
     for name in budget.starts:
+        if name in params.pretrainings:
+            return _SHIPPED
         entry = params.starts.get(name) or params.baselines[name]
         if entry.weights:
             parts.add(_SHIPPED if entry.weights in shipped else entry.sha256 or entry.weights)

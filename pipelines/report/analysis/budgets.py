@@ -37,6 +37,8 @@ class Budget:
 
 def of_network(params: Params, name: str) -> Budget:
     """The budget of any network of params.yaml, including that of its initial checkpoints."""
+    if name in params.pretrainings:  # like shipped weights, it is no part of the budget
+        return Budget((), (name,))
     if experiment := params.experiments.get(name):
         before = of_network(params, experiment.start)
         training = params.profile_of(name).training

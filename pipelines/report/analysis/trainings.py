@@ -200,6 +200,8 @@ def _search(run: StageRun) -> str:
 
 def _start(params: Params, name: str) -> str:
     """Name an entry of `starts` or `baselines` by its weights, without any local path."""
+    if name in params.pretrainings:
+        return "pretrained here like the shipped weights"
     entry = params.starts.get(name) or params.baselines[name]
     if entry.weights:
         return Path(entry.weights).name if weights.is_path(entry.weights) else entry.weights

@@ -6,7 +6,7 @@ Read `page.py` first. It collects the report's content and writes all of its fil
   `learning_curves.py`, `robustness.py` and `forest.py` draw its SVG, `pictures.py` embeds its
   images, and `player.py` adds a user's preview.
   `gallery.py` pictures the degraded frames, masks and flow, and `contact_sheet.py` the excerpts
-  of videos.
+  of videos. `missing_metrics.py` says why the table of gains lacks a metric.
 - Markdown and terminal: `markdown.py` writes report.md, `formats.py` a suite's table,
   `summary.py` the table of gains, `trainings.py` the tables of trainings, and `rankings.py` the
   best methods with their intervals.

@@ -9,10 +9,10 @@ from rich.cells import cell_len
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from pipelines.report.analysis import lineup, titles, trainings
+from pipelines.report.analysis import lineup, titles
 from pipelines.report.analysis.summary import BEST, Entry, Row, Summary
 from pipelines.report.analysis.tables import REFERENCES
-from pipelines.report.analysis.terminal_table import glossary, terminal_table
+from pipelines.report.analysis.terminal_table import glossary
 from pipelines.report.render.markdown_text import escape, grid
 
 _UNTESTED = "·"
@@ -35,7 +35,7 @@ def markdown(table: Summary, is_alternative: bool = False) -> list[str]:
         if heading:
             rows.append([f"*{heading}*", *[""] * len(table.columns)])
         for row in group:
-            lines = str(row.words), row.key, row.note, lineup.mark(row.other_budget)
+            lines = str(row.words), row.key, row.note, lineup.mark(row.other_budget), *row.marks
             name = "<br>".join(escape(line) for line in lines if line)
             rows.append([name, *(_markdown_entry(table, entry) for entry in row.entries)])
     legend = [f"{word}: {escape(meaning)}.<br>\n" for word, meaning in table.legend().items()]
@@ -80,33 +80,6 @@ def terminal(table: Summary, width: int) -> Group:
     if legend := table.legend(_UNTESTED) | notes:
         parts += [Text(), glossary(legend)]
     return Group(*parts, Text(), Text(advice, style="bold"))
-
-
-def how_trained(rows: Sequence[trainings.Row]) -> Group:
-    """Render the table of trainings for a terminal.
-
-    A column in which all rows agree is given once above the table, which leaves room for the rest.
-    """
-    columns = dict(
-        zip(trainings.COLUMNS, zip(*(row.cells() for row in rows), strict=True), strict=True)
-    )
-    shared = {heading: texts[0] for heading, texts in columns.items() if len(set(texts)) == 1}
-    varying = [heading for heading in columns if heading not in shared]
-    title = "How each method was trained" if len(rows) > 1 else f"How {rows[0].key} was trained"
-    parts: list[RenderableType] = [Text(title, style="bold")]
-    if shared:
-        parts.append(glossary(shared))
-    if varying:
-        figures = [place for place, name in enumerate(varying, 1) if name in trainings.FIGURES]
-        table = terminal_table(["", *varying], figures)
-        names = [row.words.name for row in rows]
-        for index, row in enumerate(rows):
-            is_clear = row.entrant.comparison and names.count(row.words.name) == 1
-            texts = [columns[heading][index] for heading in varying]
-            name = row.words.name if is_clear and row.words.name else row.key
-            table.add_row(*map(Text, [name, *texts]))
-        parts.append(table)
-    return Group(*parts)
 
 
 def _title(table: Summary) -> str:

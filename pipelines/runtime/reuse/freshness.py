@@ -63,7 +63,10 @@ def load_results(root: Path) -> list[Cell]:
             notes = (*cell.notes, note) if is_timed else cell.notes
             cell = cell.model_copy(update={"cost": None, "timing": None, "notes": notes})
         marked.append(cell)
-    return failed_seeds.marked(_with_cost_of_row(marked, timed), loaded, root)
+    from pipelines.report.analysis import progress
+
+    marked = failed_seeds.marked(_with_cost_of_row(marked, timed), loaded, root)
+    return progress.marked(marked, loaded)
 
 
 def _with_cost_of_row(cells: list[Cell], timed: dict[str, str]) -> list[Cell]:

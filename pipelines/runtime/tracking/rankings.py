@@ -59,6 +59,9 @@ CAVEAT = "Caveat"
 SEEDS, NOTE = "Seeds", "Note"
 """The tags with the number of seeds behind a gain, and with how a method differs from its paper."""
 
+MARKS = "Marks"
+"""The tag with the report's marks of a row, such as `still improving`."""
+
 NEIGHBOURS = "From neighbours"
 """The tag with the gain from neighbouring frames in words, as a mean over the seeds."""
 
@@ -233,21 +236,23 @@ def _page_row(
     """A row of the page, with the remarks of its first seed's tags."""
     tags = seeds[0].tags
     size = titles.MINIATURE if tags[MINIATURE] == "yes" else None
+    remarks = size, tags.get(BUDGET), tags.get(MARKS), tags[CAVEAT]
     return rank_page.Row(
         rank=gain.rank if gain else None,
         name=name,
         runs=[seed.page for seed in seeds],
         gain=_in_words(gain, metric, _key(seeds[0].cell)) if gain else "",
         neighbours=tags[NEIGHBOURS] or "",
-        remarks=[remark for remark in (size, tags.get(BUDGET), tags[CAVEAT]) if remark],
+        remarks=[remark for remark in remarks if remark],
     )
 
 
 def _training_tags(row: trainings.Row | None) -> membership.Changes:
     """The tags that say how a row was trained. `row` is None for a method that was not."""
     if row is None:
-        return {**dict.fromkeys([*trainings.COLUMNS, NOTE]), BUDGET: "not trained here"}
+        return {**dict.fromkeys([*trainings.COLUMNS, NOTE, MARKS]), BUDGET: "not trained here"}
     tags: membership.Changes = dict(zip(trainings.COLUMNS, row.cells(), strict=True))
+    tags[MARKS] = ", ".join(row.progress.marks) or None
     tags[NOTE] = row.entrant.note or None
     tags[BUDGET] = f"other {', '.join(row.other_budget)}" if row.other_budget else None
     return tags
@@ -417,6 +422,7 @@ def _view(
     shown = entrants.entrants(key[0] for key in table.rows if key[0] in params.tested)
     if any(entrant.is_trained for entrant in shown):
         columns[views.tag(BUDGET)] = 150
+        columns[views.tag(MARKS)] = 200
         columns |= {views.tag(name): _WIDER.get(name, 110) for name in trainings.COLUMNS}
     if any("search" in record for record in records):
         columns |= {views.tag(searches.CHOSEN): 140, views.tag(searches.AT_EDGE): 110}

@@ -41,6 +41,9 @@ DESCRIPTION = "mlflow.note.content"
 TRAINED = "vsr.trained"
 """The tag that is `true` for a training. Baselines are in `METHODS` too, if they are a model."""
 
+POINT = "vsr.point"
+"""The tag that a short training of a search has instead of `TRAINED`, so that no view shows it."""
+
 MAX_METRICS = 40
 """A run has fewer scores and costs than this; more make MLflow's pages slow and unreadable."""
 
@@ -94,6 +97,8 @@ def training_tags(params: Params, name: str) -> dict[str, str]:
 
     An earlier stage of a compared method looks like that method, so their curves read as one.
     """
+    if name in params.experiments and params.experiments[name].point:
+        return {POINT: "true"}
     tags = appearance(params, name)
     for method, place in params.compared.items():
         if not tags and name in place.stages:

@@ -15,12 +15,12 @@ from pipelines.graph.key import run_key
 from pipelines.graph.kind import Unit
 from pipelines.graph.registry import kind_of
 from pipelines.graph.run import Run
-from pipelines.report.render import page
+from pipelines.report.render.learning_curves import psnr_curves
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import lockfile
 from pipelines.runtime.dvc.lockfile import Entries
 from pipelines.runtime.reuse import usable_checkpoints, workspace
-from pipelines.runtime.tracking import connection, mirror, priors, stage_runs
+from pipelines.runtime.tracking import connection, mirror, priors, stage_runs, views
 from pipelines.support import layout
 from pipelines.tools.migration import former_run_keys, stage_names
 from pipelines.training import saved_network
@@ -42,6 +42,15 @@ def carry_over(root: Path, before: Entries) -> None:
                 stage_by_key[key] = name
     _retag_runs(stage_by_key, entries)
     _relabel_states(root, stage_by_key, entries)
+    _delete_best_three()
+
+
+def _delete_best_three() -> None:
+    """Delete the views `best-three` of releases up to 0.11, which no report updates any more."""
+    if runs_in(stage_runs.EVALUATIONS):
+        for name in views.view_addresses():
+            if name.startswith("best-three"):
+                views.delete_view(stage_runs.EVALUATIONS, name)
 
 
 def rename_curves(root: Path, outdated: Collection[str]) -> None:
@@ -62,7 +71,7 @@ def rename_curves(root: Path, outdated: Collection[str]) -> None:
             saved_network.read(folder)["run_key"],
             "test" if "test" in available else "train",
         )
-        points = curves.read(root, key) or page.psnr_curves(root, {key}).get(key, {})
+        points = curves.read(root, key) or psnr_curves(root, {key}).get(key, {})
         if wrong := [values for values in points.values() if "validation/psnr" in values]:
             for values in wrong:
                 values[f"{split}/psnr"] = values.pop("validation/psnr")

@@ -73,6 +73,7 @@ def two_rows(root, training):
     """A comparison of one small network under two names, the first with this `training`."""
     methods = [{"method": "one", "training": training}, "other"]
     tree = study(methods=methods, degradations=["bi_x4"], training=BUDGET, references=[])
+    tree["comparisons"]["papers"]["tune"] = False
     tree["corpora"] = {"own": collage(1, side=96, train=2, validation=1, test=1)}
     tree["methods"] = {"bicubic": tree["methods"]["bicubic"]}
     tree["recipes"] = {"bi_x4": BICUBIC}

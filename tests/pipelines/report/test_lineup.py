@@ -335,7 +335,8 @@ def test_without_the_weights_of_lpips_no_column_is_empty(tmp_path):
     given = {"bicubic": 0, "papers_basicvsr": 1, "papers_edvr": 2}
     score(tmp_path, params, given, skipped={LPIPS: "needs the weights"})
     root, text = fabricated.page(params, tmp_path / "results", tmp_path / "report")
-    assert root.find(f".//*[@data-metric='{LPIPS}']") is None and "LPIPS" not in text
+    assert root.find(f".//*[@data-metric='{LPIPS}']") is None
+    assert text.count("LPIPS") == 1 and "Not scored: LPIPS-Squeeze needs the weights." in text
     assert f"Not scored: {LPIPS} needs the weights." in text
 
 
@@ -364,7 +365,7 @@ def test_the_table_switches_to_lpips_and_follows_the_selector_on_a_phone(browser
         assert "crf25_x4" in shown.locator(".summary .chosen").inner_text()
         advice = shown.locator(".column:not(.off)")
         assert advice.locator(".lede").inner_text().startswith(title)
-        assert advice.locator(".panes span").last.inner_text().startswith(f"★ {title}")
+        assert advice.locator(".panes span").first.inner_text().startswith(f"★ {title}")
     advice.get_by_role("button", name="Enlarge").click()
     assert advice.locator(".film").bounding_box() == {"x": 0, "y": 0, "width": 360, "height": 900}
     shown.keyboard.press("Escape")

@@ -102,7 +102,8 @@ def test_the_advice_claims_only_what_is_significant(cells):
     assert [column.advice() for column in table.columns] == [
         "Use BasicVSR (full): it is 3.00 dB better than bicubic, and beats every other method tested.",
         "BasicVSR (miniature; tiny) leads and is 0.50 dB better than bicubic, but that gain is not "
-        "significant on 3 test clips.",
+        "significant on 3 test clips. Its lead over full is not significant. "
+        f"{table.columns[1].ranking.outlook()}",
         "Use BasicVSR (miniature; tiny): it is 0.75 dB better than linear interpolation + bicubic, "
         "and beats every other method tested.",
     ]

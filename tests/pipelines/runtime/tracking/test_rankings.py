@@ -21,12 +21,12 @@ from PIL import Image, ImageColor
 import vsr as library
 from docs.mlflow import screenshots
 from pipelines.evaluation import results
-from pipelines.params import ROOT, Params
+from pipelines.params import ROOT, Params, load
 from pipelines.report.analysis import colours, titles
 from pipelines.runtime import experiments, tracking
 from pipelines.runtime.tracking import crops, curves, rank_page, tracked, web
 from pipelines.training import saved_network
-from tests.support import choices, fabricated
+from tests.support import choices, comparisons, fabricated
 from tests.support.front_door import VSR
 from tests.support.servers import free_port
 from tests.support.stage_stubs import stage
@@ -161,6 +161,9 @@ def test_an_evaluation_has_its_training_weights_search_and_neighbours(client, tm
     for tags in data.tags, trained.tags:
         assert (tags["Search chose"], tags["Search at edge"]) == ("rate 0.001", "rate")
         assert tags["Search points"].startswith("rate 0.001: 26.10 dB; rate 0.003: diverged")
+    assert "at the edge of its search" in data.tags["Marks"] and data.tags["Marks"] in ranking(
+        client
+    )
     notes = artifact(client, run.id, "notes.md")
     assert fabricated.NOTE in notes and "| 26.10 dB | chosen, at the edge of rate |" in notes
     description, model_id = data.tags["mlflow.note.content"], trained.tags["vsr.model.id"]
@@ -173,8 +176,25 @@ def test_an_evaluation_has_its_training_weights_search_and_neighbours(client, tm
     shutil.rmtree(tmp_path / "data")
     address = rank_page.address()
     tracked.report(tmp_path / "report", cells, params)
-    assert client.get_run(run.id).data.tags == data.tags | {"mlflow.note.content": edited}
+    expected = data.tags | {"mlflow.note.content": edited}
+    del expected["Marks"]  # a clone has them from the report's files, which are not written here
+    assert client.get_run(run.id).data.tags == expected
     assert artifact(client, run.id, "notes.md") == notes and rank_page.address() == address
+
+
+def test_the_points_of_a_search_are_in_no_view(client, tmp_path):
+    tuned = {"methods": ["sdatc"], "degradations": ["bi_x4"], "tune": {"rate": [1e-3, 3e-3]}}
+    choices.put(tmp_path, comparisons.study(**tuned))
+    params = load(tmp_path / "params.yaml")
+    place = params.compared["papers_sdatc"]
+    assert len(place.preparing) == 4
+    for name in (*place.preparing, *place.stages):
+        tracked.training(
+            {"name": name, "method": "sdatc", "run_key": name, "params": {}}, {}, params
+        )
+    shown = tracking.find_runs(tracked.METHODS, "tags.`vsr.trained` = 'true'").values()
+    assert {tags["vsr.name"] for tags in shown} == set(place.stages)
+    assert len({tags["mlflow.runColor"] for tags in shown}) == 1
 
 
 def test_a_later_stage_is_drawn_after_the_earlier_ones(client, tmp_path):

@@ -227,6 +227,9 @@ basicvsr:                       # CVPR 2021
   compared:
     options: &compared_basicvsr {channels: 16, blocks: 6, upsample_channels: 8, base: bicubic, flow: dis}
     training: {<<: *compared, rate: 4.0e-3}
+  small_spynet:                 # with a flow network that was trained for minutes
+    options: {<<: *small_basicvsr, flow: own}
+    training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
 
 lite:                           # this project's own network; the study `lite` trains its weights in these parts
   shipped: {}
@@ -372,6 +375,9 @@ seem_edvr:                      # SEEM: starts from a trained EDVR; the rate of 
   small:
     options: *small_edvr
     training: *small_edvr_tuned
+  small_seem_only:
+    options: *small_edvr
+    training: {<<: *small_edvr_tuned, groups: *seem_only}
 seem_basicvsr:
   published:
     as_published: true
@@ -395,6 +401,9 @@ seem_basicvsr:
   small:
     options: *small_basicvsr
     training: *small_recurrent_tuned
+  small_seem_only:
+    options: *small_basicvsr
+    training: {<<: *small_recurrent_tuned, groups: *seem_only}
   claims:                       # the study claims_seem; nothing is frozen
     options: {<<: *claims_basicvsr, aided: true}
     training: *claims_seem

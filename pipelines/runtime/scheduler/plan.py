@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import statistics
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from graphlib import TopologicalSorter
 from pathlib import Path
 from types import MappingProxyType
@@ -120,19 +120,26 @@ def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
 
 
 def summary(
-    graph: Graph, todo: set[str], times: Times, jobs: int, priced: str | None = None
+    graph: Graph,
+    todo: set[str],
+    times: Times,
+    jobs: int,
+    priced: str | None = None,
+    points: Set[str] = frozenset(),
 ) -> list[str]:
     """The lines printed before the `todo` stages run: counts by kind, methods and total time.
 
     `priced` is the time by the stages' price. It is given unless all of them have run here before.
+    `points` are the experiments of searches, which are never tested.
     """
     counts = Counter(map(kind, sorted(todo)))
     order = [kind(stage) for stage in TopologicalSorter(graph).static_order()]
     kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
     lines = [f"{len(todo)} stage{'s' if len(todo) > 1 else ''} to run: {', '.join(kinds)}."]
-    trained = sorted(
-        {keys(stage)[0] for stage in todo - times.reused if creates_by_training(stage)}
-    )
+    trainings = {keys(stage)[0] for stage in todo - times.reused if creates_by_training(stage)}
+    trained = sorted(trainings - points)
+    if searching := len(trainings & points):
+        lines.append(f"Short trainings of searches: {searching}.")
     # A reused training tests nothing by itself.
     of_methods = [stage for stage in todo if kind_of(stage).role in (Role.CREATES, Role.TESTS)]
     others = [stage for stage in of_methods if not creates_by_training(stage)]

@@ -154,7 +154,10 @@ def repro(
             waiting = {twin: graph[twin] | {first} for twin, first in trainings.twins.items()}
             graph = {**graph, **waiting}
         price = _price(root, loaded, todo - times.reused) if loaded else None
-        plan = summary(graph, everything, times, jobs or 1, price.duration() if price else None)
+        experiments = loaded.experiments if loaded else {}
+        points = {name for name, experiment in experiments.items() if experiment.point}
+        priced = price.duration() if price else None
+        plan = summary(graph, everything, times, jobs or 1, priced, points)
         print(*plan, *reasons, sep="\n", flush=True)
         if price:
             from pipelines.runtime.scheduler.price import text

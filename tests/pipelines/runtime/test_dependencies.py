@@ -415,7 +415,8 @@ def schemas(kind: type[BaseModel] = Strict) -> Iterator[type[BaseModel]]:
 
 
 # DVC sees what a comparison expands to, defaults included, in cells.json.
-AS_WRITTEN = {schema for schema in schemas() if ".comparisons." not in schema.__module__}
+OF_PARAMS = {schema for schema in schemas() if schema.__module__.startswith("pipelines.params")}
+AS_WRITTEN = {schema for schema in OF_PARAMS if ".comparisons." not in schema.__module__}
 
 
 @pytest.mark.parametrize("schema", sorted(AS_WRITTEN, key=lambda schema: schema.__name__))

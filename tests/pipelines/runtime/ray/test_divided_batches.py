@@ -20,6 +20,7 @@ def task_with(layer):
         learners=[Learner("restorer", network, RECIPE)],
         frozen={},
         views=[],
+        validate=None,
         batch=lambda step, indices, device: {"samples": torch.rand(len(indices), 3)},
         loss=lambda name, batch: {"loss": network(batch["samples"]).square().mean()},
         summary=lambda found, step: ({}, {}),

@@ -232,18 +232,33 @@ stages:
   latents:
     foreach: ${graph.latents}
     do:
-      desc: ${item.start} with its latents of ${item.corpus} under ${item.degradation}, to train a decoder from
+      desc: ${item.start} with its latents of ${item.sampled_on}, to train a decoder from
       cmd: python -m stages.latents --latents ${key}${item.options}
       params:
         - ${item.params}:
             - latents.${key}
             - ${item.prompt} # if any
       deps:
-        - data/lr/${item.corpus}/${item.degradation}
-        - ${item.priors[0]} # its priors, if any
-        - ${item.priors[1]}
-        - ${item.priors[2]}
-        - ${item.priors[3]}
+        - ${item.reads[0]} # its LR clips and priors
+        - ${item.reads[1]}
+        - ${item.reads[2]}
+        - ${item.reads[3]}
+        - ${item.reads[4]}
+        - ${item.reads[5]}
+        - ${item.reads[6]}
+        - ${item.reads[7]}
+        - ${item.reads[8]}
+        - ${item.reads[9]}
+        - ${item.reads[10]}
+        - ${item.reads[11]}
+        - ${item.reads[12]}
+        - ${item.reads[13]}
+        - ${item.reads[14]}
+        - ${item.reads[15]}
+        - ${item.reads[16]}
+        - ${item.reads[17]}
+        - ${item.reads[18]}
+        - ${item.reads[19]}
         - data/trained/${item.start}
         - data/code/stages/latents.json
       outs:

@@ -187,7 +187,8 @@ def _readers(loaded: Params, cells: list[Cell]) -> Iterator[tuple[str, Pair, boo
     for method, corpus, degradation in cells:
         yield method, (corpus, degradation), False
     for latents in loaded.latents.values():
-        yield latents.start, (latents.corpus, latents.degradation), True
+        for pair in latents.pairs:
+            yield latents.start, pair, True
     initial = {each.start for each in loaded.experiments.values()}
     initial.update(each.start for each in loaded.latents.values())
     for join in loaded.joins.values():

@@ -228,12 +228,22 @@ class Latents(Strict):
     """The initial checkpoint for the second training stage of latent diffusion.
 
     It is the trained experiment `start`, with the latents that it samples for the training clips of
-    `corpus` under `degradation`.
+    `corpus` under `degradation`. Both may be lists, and must be those of the experiment.
     """
 
     start: Name
-    corpus: Name
-    degradation: Name
+    corpus: OneOrMore
+    degradation: OneOrMore
+
+    @property
+    def pairs(self) -> list[tuple[str, str]]:
+        """Each (corpus, degradation) that it has latents of."""
+        return list(product(as_list(self.corpus), as_list(self.degradation)))
+
+    @property
+    def sampled_on(self) -> str:
+        """Its pairs as text, like `Experiment.trained_on`."""
+        return "/".join("+".join(as_list(names)) for names in (self.corpus, self.degradation))
 
 
 class Experiment(MethodProfile):

@@ -482,14 +482,14 @@ def _check_latents(params: Params, errors: list[str]) -> None:
             _check_known("experiment", latents.start, params.experiments, f"latents.{key}")
             for name, experiment in params.experiments.items():
                 reads_them = name == latents.start or experiment.start == key
-                if reads_them and experiment.pairs != [(latents.corpus, latents.degradation)]:
+                if reads_them and set(experiment.pairs) != set(latents.pairs):
                     raise VSRError(
                         f"params.yaml: latents.{key} are of "
-                        f"{latents.corpus}/{latents.degradation}, but experiments.{name} is "
+                        f"{latents.sampled_on}, but experiments.{name} is "
                         f"trained on {experiment.trained_on}: give both the same corpus and "
                         "degradation."
                     )
-            if latents.degradation == IN_STEP:
+            if any(degradation == IN_STEP for _, degradation in latents.pairs):
                 raise VSRError(
                     f"params.yaml: latents.{key} need stored LR clips: choose another degradation "
                     f"than {IN_STEP}."

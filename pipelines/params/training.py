@@ -252,7 +252,8 @@ class Training(BaseTraining, Losses):
     def _check_meta(self) -> Training:
         others = self.mirror or self.compile or self.adversarial
         has_tasks = self.degradation is not None or self.drop_frames
-        if self.meta and (not has_tasks or others or self.precision != "float32"):
+        is_single = self.precision in ("float32", "torch_default")
+        if self.meta and (not has_tasks or others or not is_single):
             raise ValueError(
                 "`meta` needs float32 and a `degradation` or `drop_frames`, and does not work with "
                 "`mirror`, `compile` or an adversarial loss"

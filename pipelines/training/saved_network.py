@@ -144,7 +144,7 @@ class Record(TypedDict, total=False):
     prompt: str
     """The text prompt that the network was trained with."""
     latents: str
-    """The pair whose latents are stored beside the network."""
+    """The pairs whose latents are stored beside the network."""
     network: str
     scale: float
     time_scale: int

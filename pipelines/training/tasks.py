@@ -19,9 +19,9 @@ from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.batches.clip_sets import Cuts
 from pipelines.training.batches.dropped_frames import as_fed
-from pipelines.training.batches.latents import LATENTS, WithLatents
+from pipelines.training.batches.latents import LATENTS, WithLatents, store_of
 from pipelines.training.batches.mixed import Mixed, Part
-from pipelines.training.batches.samplers import Source, source
+from pipelines.training.batches.samplers import Degraded, Source, Stored, source
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
 from pipelines.training.starts.initial import (
@@ -111,28 +111,31 @@ def task_on(
 
     Each pair comes with the recipe. The recipes may differ only in their flips.
     """
-    first, training = pairs[0]
+    _, training = pairs[0]
     created, notes = _initialise(network, options, training, start, strict)
-    drawn: Source
-    if start is not None and first.lr is not None and LATENTS in saved_network.read(start):
-        hr, lr, priors = first.open(created)
-        assert lr is not None and len(pairs) == 1  # params.yaml refuses latents of another pair
-        drawn = WithLatents(training, hr, lr, priors, Store(start / LATENTS), created, first.cuts)
-        task = Restoration(created, training, drawn)
-    else:
-        parts = [_part(clips, recipe, created) for clips, recipe in pairs]
-        drawn = Mixed(parts, training.seed) if len(parts) > 1 else parts[0].source
-        task_class = MetaTransfer if training.meta else Restoration
-        task = task_class(created, training, as_fed(drawn, created, training))
+    parts = []
+    for clips, recipe in pairs:
+        latents = None
+        # params.yaml refuses latents of other pairs.
+        if start and clips.lr and LATENTS in saved_network.read(start):
+            latents = Store(store_of(start, clips.lr.parts[-2:], len(pairs)))
+        parts.append(_part(clips, recipe, created, latents))
+    drawn: Source = Mixed(parts, training.seed) if len(parts) > 1 else parts[0].source
+    task_class = MetaTransfer if training.meta else Restoration
+    task = task_class(created, training, as_fed(drawn, created, training))
     task.notes += notes
     return task
 
 
-def _part(clips: Clips, training: Training, network: Network) -> Part:
+def _part(clips: Clips, training: Training, network: Network, latents: Store | None) -> Part:
     hr, lr, priors = clips.open(network)
     # A window sets the length of a sample, which must not decide which clips are held out.
     held_frames = training.validate_on.frames if network.window and training.validate_on else None
-    drawn = source(training, hr, lr, priors, clips.cuts, held_frames)
+    drawn: Stored | Degraded
+    if latents is not None and lr is not None:
+        drawn = WithLatents(training, hr, lr, priors, latents, network, clips.cuts)
+    else:
+        drawn = source(training, hr, lr, priors, clips.cuts, held_frames)
     frames = sum(
         len(shot) * hr.clip(clip.name).frames // clip.frames for clip, shot in drawn.clip_set.shots
     )

@@ -18,6 +18,8 @@ def lines(loaded: Params, key: str) -> list[str]:
         priors = loaded.experiments[place.stages[-1]].prior_names
         guidance = f", with the prior {' and '.join(priors)}" if priors else ""
         described.append(f"  {place.title:{width}}  {stages}, from {start}{guidance}")
+        if place.stands_apart:
+            described.append(f"  {'':{width}}  not ranked: it {place.note}")
         points = tuple(loaded.experiments[place.stages[-1]].search or ())
         if points and points not in seen:  # the seeds of a row share their search
             seen.add(points)
@@ -38,6 +40,8 @@ def _start(loaded: Params, name: str) -> str:
     """What an initial checkpoint is: published weights, a part that is trained first, or none."""
     if name in loaded.experiments:
         return _stage(loaded, name)
+    if join := loaded.joins.get(name):
+        return f"{_start(loaded, join.first)} and {_start(loaded, join.second)}"
     start = loaded.starts.get(name)
     if start is None:
         return name

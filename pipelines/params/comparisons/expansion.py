@@ -5,11 +5,17 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pipelines.params.comparisons import claimed_rows, pairs, pretraining, published, tuning
+from pipelines.params.comparisons import (
+    claimed_rows,
+    data_sets,
+    pairs,
+    pretraining,
+    published,
+    tuning,
+)
 from pipelines.params.comparisons.generated import Generated
 from pipelines.params.comparisons.rows import Row
 from pipelines.params.comparisons.schema import PRETRAINED, Compared, Comparison
-from pipelines.params.comparisons.table import table
 from pipelines.params.comparisons.trainings import Trainings
 from pipelines.params.corpora import GIVEN, RENDERED
 from pipelines.params.training import LONGEST_PASS
@@ -27,7 +33,7 @@ _TEST = {
     "sparse": {"lpips_squeeze": "middle"},
     "optional": ["lpips_squeeze"],
 }
-"""How a corpus is tested, unless `tests` has an entry for it."""
+"""How a corpus is tested, unless `tests` has an entry for it. A published data set replaces some keys."""
 
 
 def expand(written: Params, root: Path) -> Generated:
@@ -67,7 +73,7 @@ def _add_comparison(key: str, comparison: Comparison, generated: Generated, root
         "methods": rows,
         "corpora": tested_corpora,
         "degradations": tested,
-        "metrics": _add_tests(tested_corpora, generated),
+        "metrics": _add_tests(tested_corpora, comparison, generated),
         "any_rate": True,
     }
     generated.add("suites", key, suite)
@@ -76,7 +82,6 @@ def _add_comparison(key: str, comparison: Comparison, generated: Generated, root
 def _add_row(row: Row) -> list[str]:
     """Add the experiments of one row, and return the names of those that are tested."""
     comparison, generated = row.comparison, row.generated
-    paper = table().methods.get(row.chosen.method)
     before = pretraining.add(row) if row.chosen.start == PRETRAINED else []
     names = []
     for learnt, tested in pairs.networks_to_train(comparison, generated):
@@ -96,24 +101,28 @@ def _add_row(row: Row) -> list[str]:
                 comparison=row.key,
                 method=row.chosen.row,
                 title=row.title,
-                note=paper.note if paper else None,
+                note=row.note,
                 seed=seed,
                 degradations=tuple(tested),
                 stages=tuple(entries),
                 preparing=(*before, *points.experiments),
                 pretrained=before[-1] if before else None,
+                stands_apart=row.stands_apart,
             )
             names.append(name)
     return names
 
 
-def _add_tests(corpora: list[str], generated: Generated) -> list[str]:
+def _add_tests(corpora: list[str], comparison: Comparison, generated: Generated) -> list[str]:
     """Add a test of each corpus that has none, and return the metrics that all of them have."""
     metrics = []
     for corpus in corpora:
         if test := generated.written.tests.corpora.get(corpus):
             metrics.append(test.metrics)
         else:
-            generated.entries["tests", "corpora", corpus] = _TEST
+            # Comparisons share the test of a corpus. It is the papers' if any of them follows those.
+            added = generated.entries.get(("tests", "corpora", corpus), _TEST)
+            of_papers = data_sets.of(corpus, comparison, generated).test
+            generated.entries["tests", "corpora", corpus] = added | of_papers
             metrics.append(list(_TEST["metrics"]))
     return [name for name in metrics[0] if all(name in others for others in metrics)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pydantic_core import to_jsonable_python
 
 from pipelines.params.base import Split
+from pipelines.params.comparisons import data_sets
 from pipelines.params.comparisons.generated import Generated
 from pipelines.params.comparisons.schema import Comparison
 from pipelines.params.corpora import GIVEN, RENDERED
@@ -15,7 +16,8 @@ from pipelines.support.errors import VSRError, unknown
 def corpora_with(split: Split, comparison: Comparison, generated: Generated) -> list[str]:
     """Those of a comparison's corpora that have clips in a split.
 
-    A corpus under `tests` is tested on the split that is named there.
+    A corpus under `tests` is tested on the split that is named there, and a published data set
+    on that of its papers.
 
     Raises:
         VSRError: a corpus is not defined, or none has such clips.
@@ -25,8 +27,8 @@ def corpora_with(split: Split, comparison: Comparison, generated: Generated) -> 
     for name in comparison.corpora:
         if name not in written.corpora:
             raise unknown("corpus", name, written.corpora)
-        has_test = split == "test" and name in written.tests.corpora
-        if has_test or split in splits(written.corpora[name]):
+        has_test = name in written.tests.corpora or data_sets.of(name, comparison, generated).test
+        if (split == "test" and has_test) or split in splits(written.corpora[name]):
             found.append(name)
     if not found:
         remedy = "set its `split` to train"

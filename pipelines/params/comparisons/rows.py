@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
+from pipelines.params.comparisons import data_sets, networks
 from pipelines.params.comparisons.generated import Generated
-from pipelines.params.comparisons.schema import ComparedMethod, Comparison
-from pipelines.params.comparisons.table import Needs, Stage, table
-from pipelines.params.methods import Profile
+from pipelines.params.comparisons.schema import PAPERS, ComparedMethod, Comparison
+from pipelines.params.comparisons.table import DataSet, Needs, Stage, table
+from pipelines.params.methods import SCRATCH, Profile
 from pipelines.params.priors import NO_PRIOR, names_in
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
@@ -41,6 +42,26 @@ class Row:
             title += f" ({self.chosen.row})"
         return self.chosen.title or title
 
+    @property
+    def note(self) -> str | None:
+        """What a reader of the table must know about the method, if anything."""
+        if self.stands_apart:
+            return "fine-tunes a large pretrained model, on a budget of its own"
+        paper = table().methods.get(self.chosen.method)
+        return paper.note if paper else None
+
+    @property
+    def stands_apart(self) -> bool:
+        """Whether it has a budget like its paper's, while the other rows have a common one."""
+        comparison = self.comparison
+        has_common_budget = comparison.training != PAPERS
+        return bool(self.needs.own_budget) and comparison.conventions and has_common_budget
+
+    @property
+    def data_sets(self) -> list[DataSet]:
+        """The conventions of each corpus that it is trained on."""
+        return [data_sets.of(name, self.comparison, self.generated) for name in self.corpora]
+
     @cached_property
     def needs(self) -> Needs:
         """The stages, priors and initial checkpoint of the method at the comparison's size.
@@ -48,19 +69,20 @@ class Row:
         Raises:
             VSRError: the method or its profile is unknown.
         """
+        needs = self._usual_needs()
+        if self.comparison.size == "small" or self.chosen.profile:
+            return needs
+        stages = [self._on_data_set(stage, needs.keeps_profiles) for stage in needs.stages]
+        return needs.model_copy(update={"stages": stages})
+
+    def _usual_needs(self) -> Needs:
+        """Like `needs`, on a corpus for which the papers have no profiles of their own."""
         word, profile = self.chosen.method, self.chosen.profile
         if word in table().methods and profile is None:
             needs: Needs = getattr(table().methods[word], self.comparison.size)
             return needs
-        profiles = self.generated.written.methods.get(word)
-        if profiles:
-            size = self.comparison.size
-            profile = profile or (size if size in profiles else next(iter(profiles)))
-            if profile not in profiles:
-                raise unknown(f"profile of {word}", profile, profiles)
-            network = profiles[profile].network
-            keeps = ["clip_length"] if network and network.takes == "window" else []
-            return Needs(stages=[Stage(method=word, profile=profile, keeps=keeps)])
+        if self.generated.written.methods.get(word):
+            return self._needs_of_network()
         own = [file.stem for file in (self.root / checkout.NETWORKS).glob("[!_]*.py")]
         if word not in own and word in table().methods:
             raise self._no_profile(word, str(profile))
@@ -69,6 +91,36 @@ class Row:
         self.generated.entries["methods", word, "compared"] = {}
         return Needs(stages=[Stage(method=word, profile="compared")])
 
+    def _needs_of_network(self) -> Needs:
+        """The needs of a method of recipes/methods.yaml."""
+        chosen, comparison = self.chosen, self.comparison
+        needs = networks.in_table(chosen, comparison.size) if comparison.conventions else None
+        if needs is None:
+            profiles = self.generated.written.methods[chosen.method]
+            usual = comparison.size if comparison.size in profiles else next(iter(profiles))
+            name = chosen.profile or usual
+            if name not in profiles:
+                raise unknown(f"profile of {chosen.method}", name, profiles)
+            needs = Needs(stages=[networks.stage_of(chosen, name, profiles[name])])
+            is_from_scratch = (chosen.start or comparison.start) == SCRATCH
+            if comparison.size == "published" and comparison.conventions and not is_from_scratch:
+                parts = networks.parts_of(chosen.method, profiles[name])
+                return needs.model_copy(update={"parts": parts})
+        return needs
+
+    def _on_data_set(self, stage: Stage, keeps_profile: bool) -> Stage:
+        """A stage as its paper trains it on the first corpus, if it has a profile for that."""
+        variant = self.data_sets[0].profile
+        name = variant if stage.profile == "published" else f"{variant}_{stage.profile}"
+        profile = self.generated.written.methods.get(stage.method, {}).get(name or "")
+        if variant is None or profile is None:
+            return stage
+        changes: dict[str, object] = {} if keeps_profile else {"profile": name}
+        is_mirrored = profile.training and profile.training.mirror
+        if is_mirrored and "mirror" not in self.comparison.common_keys:
+            changes["training"] = stage.training | {"mirror": True}
+        return stage.model_copy(update=changes)
+
     def _no_profile(self, word: str, profile: str) -> VSRError:
         """The error for a `profile` beside the word of a paper, whose network has another name."""
         needs: Needs = getattr(table().methods[word], self.comparison.size)
@@ -76,7 +128,7 @@ class Row:
         advice = "remove `profile`"
         found = self.generated.written.methods.get(network, {}).get(profile)
         groups = found.training.groups if found and found.training else []
-        # Under the name of its network, a method gets neither priors nor pretrained parts.
+        # With a `profile`, a network gets no priors, and not always its pretrained parts.
         if found and not needs.prior and not any(each.frozen or not each.rate for each in groups):
             advice += f", or name its network, as in {{method: {network}, profile: {profile}}}"
         return VSRError(f"{word} brings its own profile: {advice}.")

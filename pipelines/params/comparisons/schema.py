@@ -50,7 +50,8 @@ class ComparedMethod(Strict):
     corpus, the search and the training that made the shipped weights."""
     profile: Name | None = None
     """For a method that is not one of the nine, the profile with its options, losses and learning
-    rate. By default it is the one named like the size, or else the first."""
+    rate. By default it is the one named like the size, or else the first. A row that names one has
+    no earlier stages."""
     prior: PriorNames | None = None
     """The priors that it reads. The nine methods have theirs already."""
     training: dict[str, Any] = {}
@@ -104,7 +105,8 @@ class Comparison(Strict):
         AfterValidator(_check_each_once),
     ]
     """The methods to train: `dcgu`, `seem`, `dap`, `rdg`, `ada_vsr`, `sdatc`, `star`, `basicvsr`,
-    `edvr`, another method of recipes/methods.yaml, or the name of your own network."""
+    `edvr`, another method of recipes/methods.yaml such as `basicvsr_plusplus`, or the name of your
+    own network."""
     size: Size = "small"
     """`small` networks train on a CPU. `published` gives the papers' networks with their
     pretrained parts, for GPUs."""
@@ -131,6 +133,11 @@ class Comparison(Strict):
     over the learning rates that the shipped ones had. With `false`, none is."""
     validations: PositiveInt = VALIDATIONS
     """How often each stage of a training is validated, if that is at least every 5,000 steps."""
+    conventions: bool = True
+    """Follow the papers on published data sets and at the published size. With `false`, a data set
+    is trained and tested on like your own clips, recipes keep their precision and learning rates,
+    and SDATC and STAR get the common budget. Only the nine methods then bring parts and stages, and
+    a network without a recipe gets the small one."""
     start: Literal["shipped", "scratch"] = "shipped"
     """Small networks are fine-tuned from the `shipped` weights, which were trained alike on
     synthetic clips. With `scratch`, they begin with random weights, as your own network does. That
@@ -208,6 +215,7 @@ class Compared:
         stages: the experiments that train its network one after the other. It is the last.
         preparing: the other experiments that it needs, such as the points of its search.
         pretrained: the one of those that it starts from, if it has `start: pretrained`.
+        stands_apart: whether it has a budget of its own, and so is not ranked against the others.
     """
 
     comparison: str
@@ -219,6 +227,7 @@ class Compared:
     stages: tuple[str, ...]
     preparing: tuple[str, ...] = ()
     pretrained: str | None = None
+    stands_apart: bool = False
 
     @property
     def row(self) -> tuple[str, str]:

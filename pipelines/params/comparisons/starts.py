@@ -42,8 +42,12 @@ def first(row: Row) -> str:
         return _add(row, f"{row.chosen.method}_start", entry)
     if _asked(row) not in (SHIPPED, SCRATCH):
         return _named(row, _asked(row))
-    if needs.part:
-        return _part(row, needs.part)
+    parts = [_part(row, part) for part in needs.parts]
+    if len(parts) == 2:
+        entry = {"first": parts[0], "second": parts[1]}
+        return row.generated.add("joins", "_".join([row.key, *needs.parts]), entry)
+    if parts:
+        return parts[0]
     if row.chosen.start == SHIPPED:
         raise VSRError(f"{row.chosen.row} has no shipped weights: set its `start` to {PRETRAINED}.")
     return SCRATCH
@@ -51,16 +55,21 @@ def first(row: Row) -> str:
 
 def later(row: Row, before: str, stage: Stage, learnt: list[str]) -> str:
     """Add what a later stage starts from, given the stage `before`, and return its name."""
-    has_one_pair = len(row.corpora) == len(learnt) == 1
     # Stored latents cannot be flipped, so on a common budget the stage samples them itself.
-    if stage.from_latents and has_one_pair and row.comparison.training == PAPERS:
-        entry = {"start": before, "corpus": row.corpora[0], "degradation": learnt[0]}
+    has_one_pair = len(row.corpora) == len(learnt) == 1
+    may_store = row.comparison.conventions or has_one_pair
+    if stage.from_latents and may_store and (row.stands_apart or row.comparison.training == PAPERS):
+        entry = {"start": before, "corpus": _short(row.corpora), "degradation": _short(learnt)}
         return row.generated.add("latents", f"{before}_latents", entry)
     is_named = _asked(row) not in (SHIPPED, SCRATCH, *row.generated.written.joins)
     if is_fine_tuned(row) or is_named:  # it may have modules that the stage before lacks
         entry = {"first": first(row), "second": before}
         return row.generated.add("joins", f"{before}_joined", entry)
     return before
+
+
+def _short(names: list[str]) -> str | list[str]:
+    return names[0] if len(names) == 1 else names
 
 
 def _asked(row: Row) -> str:

@@ -36,14 +36,19 @@ class Needs(Strict):
     Attributes:
         stages: its trainings in order. Each starts from the one before.
         prior: the priors that its last stage reads, and its other stages of the same network.
-        part: the entry of `Table.parts` that its first stage starts from.
-        weights: the shipped weights of its last stage. They have the `part` in them.
+        parts: the entries of `Table.parts` that its first stage starts from; at most two.
+        weights: the shipped weights of its last stage. They have the `parts` in them.
+        own_budget: if it fine-tunes a large pretrained model, the keys of its recipes that replace
+            those of the size's budget. It then has the steps of its recipes too.
+        keeps_profiles: whether its stages train these profiles even on a data set that has others.
     """
 
     stages: list[Stage]
     prior: list[str] = []
-    part: str | None = None
+    parts: list[str] = []
     weights: str | None = None
+    own_budget: list[str] = []
+    keeps_profiles: bool = False
 
 
 class Method(Strict):
@@ -55,15 +60,34 @@ class Method(Strict):
     published: Needs
 
 
+class DataSet(Strict):
+    """How the papers train and test on a published data set.
+
+    Attributes:
+        test: the keys of its entry of `tests` that differ from those of other corpora.
+        training: keys that replace those of the size's budget.
+        largest_sample: the highest `clip_length` and `crop` that fit its clips.
+        profile: the name of the papers' profiles for it, in place of `published`.
+    """
+
+    test: dict[str, Any] = {}
+    training: dict[str, Any] = {}
+    largest_sample: dict[str, int] = {}
+    profile: str | None = None
+
+
 class Table(Strict):
     """The content of the file, whose comments explain each key."""
 
     budgets: dict[Size, dict[str, Any]]
-    default_recipe: dict[str, Any]
+    precisions: dict[Size, str]
+    default_recipes: dict[Size, dict[str, Any]]
+    data_sets: dict[str, DataSet]
     searches: dict[Size, dict[str, list[Any]]]
     priors: dict[Size, dict[str, str]]
     parts: dict[str, dict[str, Any]]
     methods: dict[str, Method]
+    networks: dict[str, dict[Size, Needs]]
     references: dict[str, dict[str, Any]]
 
 

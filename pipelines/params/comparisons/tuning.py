@@ -49,7 +49,7 @@ class Points:
 def grid(row: Row) -> dict[str, list[Any]]:
     """The values to try for each key of a row's recipe; empty if the row is not tuned."""
     comparison, stages = row.comparison, row.needs.stages
-    if comparison.tune is False or comparison.training == PAPERS:
+    if comparison.tune is False or comparison.training == PAPERS or row.stands_apart:
         return {}
     asked = comparison.grid or _default_grid(row)
     fixed = {*comparison.common_keys, *row.chosen.training}
@@ -71,12 +71,18 @@ def add(trainings: Trainings, network: str) -> Points:
     """Add the points of the search for the experiment `network` and its other seeds.
 
     Raises:
-        VSRError: as `Trainings.add`, or the points are too many.
+        VSRError: as `Trainings.add`, or the points are too many, or would be judged on test clips.
     """
     row = trainings.row
     tried, points = grid(row), Points()
     if not tried:
         return points
+    for corpus, data_set in zip(row.corpora, row.data_sets, strict=True):
+        if data_set.test.get("split") == "validation":
+            raise VSRError(
+                f"{row.chosen.row}: {corpus} is tested on its validation clips, so they cannot "
+                "judge a search: set `tune: false`, or choose another `partition`."
+            )
     combinations = list(product(*tried.values()))
     if len(combinations) >= MOST_READS:
         raise VSRError(f"`tune` has {len(combinations)} combinations: list fewer values.")

@@ -29,7 +29,7 @@ METHODS_OWN = frozenset(
         *("losses", "meta", "ema", "groups", "clip_gradients"),  # what it learns, and how
         *("optimiser", "rate", "final_rate", "schedule", "periods", "warmup"),
         *("search", "point"),  # how those were chosen
-        *("precision", "recompute", "compile"),  # how a step is computed
+        *("recompute", "compile"),  # how a step is computed
     }
 )
 """The keys in which methods differ by their nature. None changes a sample or a validated frame."""

@@ -33,6 +33,7 @@ class Entrant:
         budget: that of its first member.
         comparison: the entry of `comparisons` that trains it, if any.
         note: how the method differs here from its paper, if it does.
+        has_own_budget: whether its comparison does not train it like the other rows.
     """
 
     members: tuple[str, ...]
@@ -40,6 +41,7 @@ class Entrant:
     budget: Budget
     comparison: str | None = None
     note: str = ""
+    has_own_budget: bool = False
 
     @property
     def name(self) -> str:
@@ -210,8 +212,9 @@ class Lineup:
         """The names of those `entrants` that stand apart from the ranking in these suites.
 
         They are the ones that were not trained here, and those that a comparison lists as its
-        references. None stands apart if no other would be left. Nor does any in a suite for the
-        user's own footage, which asks what restores that footage best, however it was trained.
+        references. So are those with a budget of their own, unless all other trained ones have too.
+        None stands apart if no other would be left. Nor does any in a suite for the user's own
+        footage, which asks what restores that footage best, however it was trained.
         """
         listed: set[str] = set()
         for key in suites:
@@ -223,6 +226,9 @@ class Lineup:
         for entrant in entrants:
             if not entrant.is_trained or listed.intersection(entrant.members):
                 names.add(entrant.name)
+        with_own_budget = names | {each.name for each in entrants if each.has_own_budget}
+        if len(with_own_budget) < len(entrants):
+            return with_own_budget
         return names if len(names) < len(entrants) else set()
 
     def references_among(self, cells: Sequence[Cell]) -> set[str]:
@@ -263,7 +269,8 @@ def _entrants(params: Params) -> dict[str, Entrant]:
         )
         key = names[0] if has_one_network else f"{comparison}_{method}_*"
         budget = budgets.of_network(params, names[0])
-        entrant = Entrant(tuple(names), key, budget, comparison, first.note or "")
+        note = first.note or ""
+        entrant = Entrant(tuple(names), key, budget, comparison, note, first.stands_apart)
         entrants |= dict.fromkeys(names, entrant)
     written = [name for name in params.tested if name not in entrants]
     seeds: dict[str, tuple[str, ...]] = {}

@@ -94,6 +94,9 @@ def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | N
         )
     else:
         is_comparable, why = comparable(cell, params.methods, protocol)
+    experiment = params.experiments.get(cell.method)
+    if is_comparable and experiment and experiment.has_own_recipe:
+        is_comparable, why = False, "trained with another budget or recipe than its paper's"
     if metric in cell.sparse or metric not in cell.complete_metrics(protocol):
         is_comparable, why = False, "only some frames were scored"
     if is_comparable and figure.misprint:

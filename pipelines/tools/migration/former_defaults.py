@@ -6,10 +6,11 @@ If a release changes a default that reaches the key of a training, add a line to
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from pipelines.graph.stage_name import StageName
 from pipelines.params import Params
 from pipelines.runtime.dvc import releases
 from pipelines.tools.migration.params1 import PARAMS
@@ -36,13 +37,43 @@ def _is_searched_unasked(loaded: Params, comparison: str) -> bool:
     return is_searched and not loaded.comparisons[comparison].grid
 
 
+def _without_conventions(root: Path, texts: Mapping[Path, str]) -> Params:
+    """The params as 0.11 expanded them, as far as `conventions` decides that."""
+    values = yaml_editor.values_of(texts[PARAMS])
+    for comparison in values["comparisons"].values():
+        comparison["conventions"] = False
+    text = yaml_editor.with_values(texts[PARAMS], values)
+    return yaml_editor.check(root, {**texts, PARAMS: text})
+
+
+def _loses_work(former: Params, loaded: Params, comparison: str, begun: Collection[str]) -> bool:
+    """Whether a comparison has `begun` to train, and today's params train or test it otherwise.
+
+    One that has not begun gets the conventions, without which the published size costs far more.
+    """
+    rows = [place for place in former.compared.values() if place.comparison == comparison]
+    names = [name for row in rows for name in row.stages]
+    if {StageName(stage).key for stage in begun}.isdisjoint(names):
+        return False
+
+    def settings(params: Params) -> list[object]:
+        tests = [params.tests.corpora[name] for name in params.suites[comparison].corpora]
+        trained = [name for name in names if name in params.experiments]
+        starts = [params.experiments[name].start for name in trained]
+        return [tests, starts, list(map(params.profile_of, trained))]
+
+    return settings(former) != settings(loaded)
+
+
 _DEFAULTS = (
     _Default("0.12", "validations", 2),
     _Default("0.12", "tune", False, _is_searched_unasked),
 )
 
 
-def pin(root: Path, texts: Mapping[Path, str], release: str | None) -> tuple[str, list[str]]:
+def pin(
+    root: Path, texts: Mapping[Path, str], release: str | None, begun: Collection[str] = ()
+) -> tuple[str, list[str]]:
     """Give each comparison the defaults that it had under a `release`.
 
     A value that the file has already is replaced, since `git pull` may have brought it.
@@ -51,6 +82,7 @@ def pin(root: Path, texts: Mapping[Path, str], release: str | None) -> tuple[str
         root: the workspace.
         texts: the texts of params.yaml and the recipe files, keyed by path.
         release: the one that wrote dvc.lock, see `releases.of_lock`.
+        begun: the stages that have finished or were interrupted.
 
     Returns:
         The new text of params.yaml, and a line for the user about each key.
@@ -59,9 +91,14 @@ def pin(root: Path, texts: Mapping[Path, str], release: str | None) -> tuple[str
     if not values.get("comparisons"):
         return texts[PARAMS], []
     loaded = yaml_editor.check(root, texts)
+    unconventional = _without_conventions(root, texts) if begun else loaded
+
+    def loses_work(loaded: Params, comparison: str) -> bool:
+        return _loses_work(unconventional, loaded, comparison, begun)
+
     lines = []
     for name, comparison in values["comparisons"].items():
-        for default in _DEFAULTS:
+        for default in (*_DEFAULTS, _Default("0.12", "conventions", False, loses_work)):
             has_changed = releases.precedes(release, default.changed_in)
             is_pinned = comparison.get(default.key) == default.former
             if has_changed and not is_pinned and default.matters(loaded, name):

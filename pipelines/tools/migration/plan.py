@@ -42,7 +42,7 @@ import yaml
 
 from pipelines import params
 from pipelines.runtime.dependencies import syntax
-from pipelines.runtime.dvc import lockfile, releases
+from pipelines.runtime.dvc import lineage, lockfile, releases
 from pipelines.runtime.dvc.lockfile import GRAPH
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
@@ -189,7 +189,9 @@ def _additions(root: Path, released: int, release: str | None) -> Plan | None:
     changes = [f"{file}: gets what is new" for file in files]
     corrected, lines = unread_priors.remove(root, texts | {PARAMS: _text(root / PARAMS)})
     if released:
-        corrected, pinned = former_defaults.pin(root, texts | {PARAMS: corrected}, release)
+        corrected, pinned = former_defaults.pin(
+            root, texts | {PARAMS: corrected}, release, _begun_stages(root)
+        )
         lines += pinned
     if lines:
         files[str(PARAMS)] = corrected
@@ -198,6 +200,12 @@ def _additions(root: Path, released: int, release: str | None) -> Plan | None:
     sources = [root / file for file in files if file.endswith(".py") and (root / file).is_file()]
     former = [syntax.read(file.read_bytes(), file.stem, False).digest for file in sources]
     return Plan(files, {}, [], [], changes, lock2.on_disk(root), former) if changes else None
+
+
+def _begun_stages(root: Path) -> list[str]:
+    """The stages that have finished, and those that were interrupted."""
+    interrupted = (root / lineage.WORK).glob(f"*/{lineage.STAGE_FILE}")
+    return [*lockfile.read(root), *(_text(file).strip() for file in interrupted)]
 
 
 def _differing(root: Path, texts: dict[Path, str]) -> dict[str, str]:

@@ -6,7 +6,7 @@ decoder takes one pass of the autoencoder.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Protocol, runtime_checkable
@@ -34,6 +34,11 @@ LATENTS = "latents"
 It names their store in a network's folder, that store's column, (C, H, W) float16, and their key in
 a batch and in a network's record.
 """
+
+
+def store_of(network: Path, pair: Sequence[str], pairs: int) -> Path:
+    """The store of a (corpus, degradation) in the folder of a network with latents of `pairs` pairs."""
+    return network.joinpath(LATENTS, *(pair if pairs > 1 else ()))
 
 
 @runtime_checkable

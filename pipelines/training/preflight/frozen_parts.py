@@ -15,7 +15,6 @@ from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.params import Params, Training
 from pipelines.params.comparisons.schema import Compared
-from pipelines.params.comparisons.table import table
 from pipelines.params.methods import PIPELINE, SCRATCH
 from pipelines.support.console.notes import briefly
 from pipelines.support.errors import VSRError
@@ -61,8 +60,6 @@ def check(
     remedies = ["load it in the constructor"] if is_foreign(network) else []
     if row:  # the `start` of a comparison cannot name a network
         lacking = "the comparison has no weights for it"
-        if word := _paper_with_part(loaded, row, loaded.experiments[name].method):
-            remedies.append(f"list only the word `{word}` in its place")
         if set(random).isdisjoint(_frozen(network, training.model_copy(update={"groups": []}))):
             remedies.append("give that method `training: {groups: []}`, which freezes nothing")
         remedies.append("leave that method out")
@@ -77,20 +74,6 @@ def check(
         f"the frozen part {briefly(list(modules))} would have random weights, as {lacking}: "
         f"{', or '.join(remedies)}."
     )
-
-
-def _paper_with_part(loaded: Params, row: Compared, method: str) -> str | None:
-    """The word under which a comparison would train the network `method` from a pretrained part."""
-    comparison = loaded.comparisons[row.comparison]
-    taken = {
-        each.method for each in comparison.methods if each.method != row.method or not each.profile
-    }
-    for word, paper in table().methods.items():
-        needs = getattr(paper, comparison.size)
-        if needs.part and needs.stages[-1].method == method and word not in taken:
-            is_refused = comparison.start == SCRATCH and "weights" in table().parts[needs.part]
-            return None if is_refused else word
-    return None
 
 
 def _frozen(network: Network, training: Training) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -67,6 +68,10 @@ class _Clips:
     count: float
     shape: tuple[int, int, int]
     scale: float
+
+    @property
+    def pixels(self) -> float:
+        return self.count * math.prod(self.shape)
 
 
 def of_stages(root: Path, loaded: Params, stages: Collection[str]) -> list[Task]:
@@ -136,11 +141,17 @@ class _Lister:
 
     def _latents(self, stage: str, entry: Entry) -> Task:
         latents = self._loaded.latents[entry.key]
-        clips = self._clips(latents.corpus, entry.split, latents.degradation)
-        if clips is None:
-            return Task(stage, LATENTS, unknown=_unknown_size(latents.corpus))
-        question = self._about(latents.start, "of_latents", Clip, shape=clips.shape)
-        return Task(stage, LATENTS, clips.count, question)
+        of_pairs = []
+        for corpus, degradation in latents.pairs:
+            clips = self._clips(corpus, entry.split, degradation)
+            if clips is None:
+                return Task(stage, LATENTS, unknown=_unknown_size(corpus))
+            of_pairs.append(clips)
+        shape = max(of_pairs, key=lambda clips: clips.pixels).shape
+        count = sum(clips.pixels for clips in of_pairs) / math.prod(shape)
+        return Task(
+            stage, LATENTS, count, self._about(latents.start, "of_latents", Clip, shape=shape)
+        )
 
     def _prior(self, stage: str, entry: Entry) -> Task | None:
         model = self._loaded.priors[entry.values["prior"]]

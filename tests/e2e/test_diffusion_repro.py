@@ -22,11 +22,13 @@ from pipelines.runtime.shortcuts.fork_server import preload
 from pipelines.support.disk import digests
 from pipelines.training import state
 from pipelines.training.batches.latents import LATENTS, WithLatents
+from pipelines.training.experiment import Setup
 from pipelines.weights import pretrained
-from tests.support import forking
+from tests.support import choices, forking
+from tests.support.comparisons import collage, study
 from tests.support.networks import tiny_star
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
-from tests.support.project import clone, one_cluster, smallest, stage_process, wait_for
+from tests.support.project import clone, one_cluster, smallest, stage_process, wait_for, workspace
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -227,3 +229,57 @@ def test_crops_of_stored_latents_lie_where_their_frames_do(project):
             if np.array_equal(hr.frame(name, t)[8 * y : 8 * y + 32, 8 * x : 8 * x + 32], pixels)
         ]
         assert np.array_equal(latents.frame(name, t, LATENTS)[:, y : y + 4, x : x + 4], crop[0])
+
+
+def test_a_comparison_stores_the_latents_of_each_corpus_and_degradation(tmp_path):
+    save_stable_diffusion(folder := tmp_path / "sd")
+    tree = study(methods=[{"method": "sdatc", "prior": "dis"}], size="published", references=[])
+    tree["corpora"] = {
+        "own": collage(1, side=64, frames=3, train=1, validation=1, test=1),
+        "other": collage(2, side=96, frames=3, train=1),
+    }
+    degradations = ["bd_x4", "bi_x4"]
+    budget = {"iterations": 12, "batch": 4, "crop": 8, "clip_length": 2}
+    keys = {"corpus": ["own", "other"], "degradations": degradations, "training": budget}
+    tree["comparisons"]["papers"] |= keys
+    tree["priors"] = {"dis": "dis"}
+    start = {"network": "pipeline", "corpus": "own", "weights": str(folder)}
+    start["sha256"] = pretrained.checksum(pretrained.resolve(str(folder)))
+    tree["starts"] = {"stable_diffusion": start}
+    sdatc = tree["methods"]["sdatc"]
+    profiles = {
+        name: tiny(sdatc[name], SDATC_OPTIONS, iterations=50_000, batch=4)
+        for name in ("denoiser", "published")
+    }
+    tree["methods"] = {"sdatc": profiles}
+    project = workspace(tmp_path / "study", {})
+    project.environment["VSR_IN_PROCESS"] = "1"
+    loaded = params.load(choices.put(project.root, tree))
+    project.run("vsr", "repro", "-j", "1", "score@papers_sdatc-own-bi_x4")
+    assert trained(project, "papers_sdatc")[1]["stam.0.0.alpha"] != 0
+    assert [cell.applicable for cell in results.load(project.root / "results")] == [True]
+
+    # Each sample of the decoder has the latents of its own corpus and degradation.
+    setup = Setup(loaded, "papers_sdatc", project.root)
+    task = setup.plan(setup.profile.training, None, [])[0]()
+    stored = project.root / "data/trained/papers_sdatc_stage1_latents" / LATENTS
+    drawn = set()
+    for step in range(40):
+        batch = task.batch(step, [0])
+        (pair,) = [pair for pair in setup.entry.pairs if has_crop(project, pair, stored, batch)]
+        drawn.add(pair)
+    assert drawn == set(setup.entry.pairs) and len(drawn) == 4
+
+
+def has_crop(project, pair, stored, batch):
+    """Whether a pair has a sample's first LR frame at some place, and its latents at the same."""
+    lr, latents = Store(project.root.joinpath("data/lr", *pair)), Store(stored.joinpath(*pair))
+    pixels = (batch["lr"][0, 0] * 255).round().byte().permute(1, 2, 0).numpy()
+    (name,) = latents.clips
+    return any(
+        np.array_equal(lr.frame(name, t)[2 * y : 2 * y + 8, 2 * x : 2 * x + 8], pixels)
+        and np.array_equal(
+            latents.frame(name, t, LATENTS)[:, y : y + 4, x : x + 4], batch[LATENTS][0, 0]
+        )
+        for t, y, x in np.ndindex(2, 9, 9)
+    )

@@ -6,12 +6,14 @@ on one small sample each. Networks are timed on clips as short as the miniatures
 The study `rivals` is left out, because it needs its authors' repositories.
 """
 
+import json
 import os
 import re
 import subprocess
 
 import pytest
 import torch
+import yaml
 
 from models.diffusion.star import star_release
 from pipelines import params
@@ -34,6 +36,7 @@ OF_METRICS = {
     "star": ["alexnet", "raft_large", "niqe"],
 }
 SIZES = {"sdatc": (96, 192), "star": (64, 96), "ada_vsr": (128, 128), "dcgu": (96, 96)}
+SIZES["data_sets"] = (96, 96)
 """NIQE needs two blocks, Ada-VSR downscales twice, and DCGU by 12. The others take 64×64."""
 LENGTHS = {"sdatc": 3}
 """FID runs Inception on every frame of a hundred cells. The others take septuplets."""
@@ -128,6 +131,42 @@ def test_a_trial_of_the_published_size_fills_the_table(study, publishers, vsr, t
     said = vsr("repro", "--trial", "-j", "2")
     assert "[report] done" in said and "The trial passed" in said
     assert "not applicable" not in said and len(re.findall(r"\[score@.*\] done", said)) == 22
+
+
+@pytest.mark.parametrize("study", ["data_sets"])
+def test_a_comparison_on_published_data_sets_has_their_protocols(study, publishers, vsr, tmp_path):
+    root = tmp_path / "study"
+    vsr("init", root.name, cwd=tmp_path)
+    budget = {"batch": 1, "crop": 16}
+    large = {"methods": ["basicvsr_plusplus"], "size": "published", "degradations": ["bi_x4"]}
+    tree = {
+        "version": params.VERSION,
+        "corpora": {
+            "reds": {"kind": "reds", "source": "datasets/REDS", "partition": "reds4"},
+            "vimeo90k": {"kind": "vimeo90k", "source": "datasets/vimeo_septuplet"},
+        },
+        "comparisons": {
+            "on_reds": large | {"corpus": "reds", "training": budget | {"clip_length": 3}},
+            "on_vimeo": large | {"corpus": "vimeo90k", "training": budget},
+            # The septuplets are restored forwards and backwards even where frames are interpolated.
+            "small": {
+                "methods": ["ada_vsr"],
+                "corpus": "vimeo90k",
+                "degradations": ["bi_x4", "bi_x4_t2"],
+                "training": budget,
+            },
+        },
+    }
+    (root / "params.yaml").write_text(yaml.safe_dump(tree))
+    publishers.publish_weights("spynet_sintel")
+    for name in tree["corpora"]:
+        publishers.publish_dataset(DATASETS[name])
+        vsr("fetch", name)
+    said = vsr("repro", "--trial", "-j", "2")
+    assert "[report] done" in said and "The trial passed" in said
+    assert "not applicable" not in said and len(re.findall(r"\[score@.*\] done", said)) == 7
+    tests = json.loads((root / "cells.json").read_text())["tests"]["corpora"]
+    assert [tests[name]["protocols"][0] for name in tree["corpora"]] == ["reds4", "vimeo90k_t"]
 
 
 @pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE - {"rivals"}))

@@ -65,9 +65,10 @@ data_sets:
   # Its validation clips are the tested ones, so they may not select the weights.
   reds_official: {test: {split: validation, protocols: [rgb]}, training: {keep: last}}
   vimeo90k:
-    test: {passes: {window: 7, overlap: 0, mirrored: true}, protocols: [vimeo90k_t, vimeo90k_rgb], keep_frames: false}
+    test: &vimeo90k_t {passes: {window: 7, overlap: 0, mirrored: true}, protocols: [vimeo90k_t, vimeo90k_rgb], keep_frames: false}
     largest_sample: {clip_length: 7, crop: 64}
     profile: vimeo
+  vimeo90k_t: {test: *vimeo90k_t, only_tested: true}
   vid4: {test: {protocols: [vid4]}}
   udm10: {test: {protocols: [udm10]}}
   rdg: {test: {protocols: [rendering]}}

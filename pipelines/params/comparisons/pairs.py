@@ -27,8 +27,11 @@ def corpora_with(split: Split, comparison: Comparison, generated: Generated) -> 
     for name in comparison.corpora:
         if name not in written.corpora:
             raise unknown("corpus", name, written.corpora)
-        has_test = name in written.tests.corpora or data_sets.of(name, comparison, generated).test
-        if (split == "test" and has_test) or split in splits(written.corpora[name]):
+        data_set = data_sets.of(name, comparison, generated)
+        available = set() if data_set.only_tested else splits(written.corpora[name])
+        if name in written.tests.corpora or data_set.test:
+            available.add("test")
+        if split in available:
             found.append(name)
     if not found:
         remedy = "set its `split` to train"

@@ -70,7 +70,7 @@ class Row:
             VSRError: the method or its profile is unknown.
         """
         needs = self._usual_needs()
-        if self.comparison.size == "small" or self.chosen.profile:
+        if self.comparison.size == "small" or self.chosen.profile or len(self.corpora) > 1:
             return needs
         stages = [self._on_data_set(stage, needs.keeps_profiles) for stage in needs.stages]
         return needs.model_copy(update={"stages": stages})
@@ -109,7 +109,7 @@ class Row:
         return needs
 
     def _on_data_set(self, stage: Stage, keeps_profile: bool) -> Stage:
-        """A stage as its paper trains it on the first corpus, if it has a profile for that."""
+        """A stage as its paper trains it on the only corpus, if it has a profile for that."""
         variant = self.data_sets[0].profile
         name = variant if stage.profile == "published" else f"{variant}_{stage.profile}"
         profile = self.generated.written.methods.get(stage.method, {}).get(name or "")

@@ -68,12 +68,14 @@ class DataSet(Strict):
         training: keys that replace those of the size's budget.
         largest_sample: the highest `clip_length` and `crop` that fit its clips.
         profile: the name of the papers' profiles for it, in place of `published`.
+        only_tested: whether it lacks the training clips that its kind of corpus can have.
     """
 
     test: dict[str, Any] = {}
     training: dict[str, Any] = {}
     largest_sample: dict[str, int] = {}
     profile: str | None = None
+    only_tested: bool = False
 
 
 class Table(Strict):

@@ -28,12 +28,7 @@ ADVICE = {
         "or leave that method out",
         {"methods": ["dap"]},
     ),
-    "word": (
-        {"size": "published", "methods": [FROZEN_FLOW]},
-        "list only the word `basicvsr` in its place",
-        {"methods": ["basicvsr"]},
-    ),
-    "no_word_from_scratch": (
+    "published_from_scratch": (
         {"size": "published", "start": "scratch", "methods": [FROZEN_FLOW]},
         "no weights for it: give that method",
         {"methods": [UNFROZEN]},

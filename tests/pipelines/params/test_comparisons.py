@@ -27,15 +27,17 @@ def recipes(of, name):
 def test_all_methods_get_one_budget_and_every_cell(size, steps, tmp_path):
     made = loaded(tmp_path, size=size)
     assert list(made.compared) == [f"papers_{word}" for word in NINE]
-    for name in made.compared:
+    alike = [name for name, place in made.compared.items() if not place.stands_apart]
+    assert len(alike) == {"small": 9, "published": 7}[size]
+    for name in alike:
         done = 0
         for recipe in recipes(made, name):
             assert (recipe.samples_after or 0) == done
             assert recipe.keep == "best" and recipe.degradation is None and not recipe.as_published
             done += recipe.iterations
         assert done == steps
-    alike = {(each.batch, each.crop, each.seed) for each in recipes(made, "papers_sdatc")}
-    assert alike == {(each.batch, each.crop, each.seed) for each in recipes(made, "papers_dap")}
+    samples = {(each.batch, each.crop, each.seed) for name in alike for each in recipes(made, name)}
+    assert len(samples) == 1
     rows = ["bicubic", *made.compared]
     assert sorted(select(made).cells) == sorted((row, "own", each) for row in rows for each in FIVE)
     assert made.experiments["papers_dap"].degradations == sorted(FIVE[:4])

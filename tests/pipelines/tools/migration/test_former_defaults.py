@@ -23,3 +23,20 @@ def test_an_own_method_stays_untuned_and_each_stage_is_validated_twice(tmp_path)
     spacings = {name: each.overrides["validate_every"] for name, each in made.experiments.items()}
     assert spacings == {"papers_sdatc_stage1": 60, "papers_sdatc": 15, "papers_mine": 75}
     assert former_defaults.pin(tmp_path, {PARAMS: text}, "0.11") == (text, [])
+
+
+def test_only_a_comparison_that_would_lose_work_does_without_the_conventions(tmp_path):
+    tree = study(methods=["rdg", "sdatc"], size="published")
+    tree["methods"] = {"bicubic": tree["methods"]["bicubic"]}
+    comparisons = tree["comparisons"]
+    comparisons["planned"] = dict(comparisons["papers"])
+    comparisons["small"] = comparisons["papers"] | {"size": "small"}
+    file = choices.put(tmp_path, tree)
+    begun = ["train@papers_sdatc_stage1", "train@small_rdg", "start@planned_stable_diffusion"]
+    file.write_text(former_defaults.pin(tmp_path, {PARAMS: file.read_text()}, "0.11", begun)[0])
+    made = params.load(file)
+    assert [name for name, each in made.comparisons.items() if not each.conventions] == ["papers"]
+    decoder = made.profile_of("papers_sdatc").training
+    assert (decoder.iterations, decoder.batch, decoder.precision) == (150_000, 8, "float32")
+    assert made.experiments["papers_sdatc"].start == "papers_sdatc_stage1"
+    assert made.profile_of("papers_rdg").training.rate == 1e-3

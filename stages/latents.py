@@ -35,8 +35,9 @@ def run(job: Job) -> None:
     for pair in entry.pairs:
         store = store_of(stores, pair, len(entry.pairs))
         if not (store / MANIFEST).is_file():  # an interrupted run may have finished it
-            store.parent.mkdir(parents=True, exist_ok=True)
             work = stage.work / "-".join(pair)
+            for folder in work, store.parent:
+                folder.mkdir(parents=True, exist_ok=True)
             run_stage.make_store(stage, _sampling(job, entry.start, pair, store), work=work)
     record = {**saved_network.read(start), LATENTS: entry.sampled_on}
     with atomic_folder(job.output) as building:

@@ -12,15 +12,13 @@ from typing import TYPE_CHECKING, cast
 
 from pipelines.params.corpora import RENDERED
 from pipelines.params.degradations import Choice, Step
+from pipelines.params.methods import DOUBLING
 from pipelines.params.references import has_lr_clips, why_not_given
 from pipelines.support import checkout
 
 if TYPE_CHECKING:
     from pipelines.degradations.base import BaseStep
     from pipelines.params import Params
-
-DOUBLING = ("ada_lite", "ada_tsr", "ada_vsr", "cascade", "temporal_profile", "zooming_slowmo")
-"""Our networks that double the frame rate. The others keep it."""
 
 FOURFOLD = (
     *("rdg", "rdg_lite", "rdg_s"),

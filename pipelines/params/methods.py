@@ -37,6 +37,9 @@ IN_STEP = "in_step"
 SCRATCH = "scratch"
 """The `start` of experiments that begin with random weights."""
 
+DOUBLING = ("ada_lite", "ada_tsr", "ada_vsr", "cascade", "temporal_profile", "zooming_slowmo")
+"""Our networks that double the frame rate. The others keep it."""
+
 MOST_STORES = 20
 """The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
 MOST_HELD_OUT = 5

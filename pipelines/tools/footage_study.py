@@ -108,7 +108,9 @@ def make(root: Path, footage: Sequence[str], size: Size = "small") -> FootageStu
     test = min(_MAX_TEST, max(fewest, round(count * sizing.tested)))
     iterations, about_budget = table().budgets[size]["iterations"], "One budget for all methods."
     if size == "published":
-        about_budget = "One budget for all but SDATC and STAR, whose own steps shrink or grow with it."
+        about_budget = (
+            "One budget for all but SDATC and STAR, whose own steps shrink or grow with it."
+        )
     is_for_a_gpu = size == "small" and _has_gpu()
     if is_for_a_gpu:
         about_budget = (

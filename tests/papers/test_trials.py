@@ -6,7 +6,6 @@ on one small sample each. Networks are timed on clips as short as the miniatures
 The study `rivals` is left out, because it needs its authors' repositories.
 """
 
-import json
 import os
 import re
 import subprocess
@@ -165,8 +164,8 @@ def test_a_comparison_on_published_data_sets_has_their_protocols(study, publishe
     said = vsr("repro", "--trial", "-j", "2")
     assert "[report] done" in said and "The trial passed" in said
     assert "not applicable" not in said and len(re.findall(r"\[score@.*\] done", said)) == 7
-    tests = json.loads((root / "cells.json").read_text())["tests"]["corpora"]
-    assert [tests[name]["protocols"][0] for name in tree["corpora"]] == ["reds4", "vimeo90k_t"]
+    for corpus, protocol in ("reds", "reds4"), ("vimeo90k", "vimeo90k_t"):
+        assert re.search(rf"\[score@\w+_plusplus-{corpus}-bi_x4\] done.*\({protocol},", said)
 
 
 @pytest.mark.parametrize("study", sorted(studies.OF_PAPER_SIZE - {"rivals"}))

@@ -6,8 +6,7 @@ from pipelines.params.comparisons.generated import shipped_methods
 from pipelines.params.comparisons.schema import ComparedMethod, Size
 from pipelines.params.comparisons.table import Needs, Stage, table
 from pipelines.params.corpora import RENDERED
-from pipelines.params.fitting import DOUBLING
-from pipelines.params.methods import Profile
+from pipelines.params.methods import DOUBLING, Profile
 from pipelines.params.priors import NO_PRIOR, names_in
 
 

@@ -95,8 +95,9 @@ class Comparison(Strict):
     """Several methods that are trained alike and tested in one table.
 
     All methods get the same samples in the same order for the same number of steps, and keep the
-    weights with the best PSNR on the validation clips. The experiment of a method is named
-    `<comparison>_<method>`, and the table is the suite `<comparison>`.
+    weights with the best PSNR on the validation clips. Only the published SDATC and STAR have
+    budgets of their own. The experiment of a method is named `<comparison>_<method>`, and the table
+    is the suite `<comparison>`.
     """
 
     methods: Annotated[

@@ -8,6 +8,7 @@ from pipelines.report.analysis.lineup import Lineup
 from pipelines.support.errors import VSRError
 from pipelines.training import preflight
 from pipelines.workspace import studies
+from tests.pipelines.report.test_lineup import printed, score
 from tests.support import choices
 from tests.support.comparisons import NINE, collage, study
 
@@ -130,3 +131,15 @@ def test_every_network_with_a_profile_for_a_size_is_a_row(size, tmp_path, monkey
         assert made.starts[start].weights == "spynet_sintel"
         join = made.joins[made.experiments["papers_iconvsr"].start]
         assert made.starts[join.second].weights == "edvr_m_reds4"
+
+
+def test_the_report_lists_a_large_model_among_the_references_and_says_why(tmp_path):
+    tree = study(methods=["dap", "rdg", "sdatc"], size="published", degradations=["bi_x4"])
+    tree["corpora"] = {"parallax": choices.shipped()["corpora"]["parallax"]}
+    tree["comparisons"]["papers"]["corpus"] = "parallax"
+    made = params.load(choices.put(tmp_path, tree))
+    gains = {"bicubic": 0, "papers_dap": 1, "papers_rdg": 2, "papers_sdatc": 3}
+    said = printed(made, score(tmp_path, made, gains))
+    ranked, _, apart = said.partition("References, not ranked")
+    assert "★+2.00" in ranked and "+3.00" in apart and "other budget" not in said
+    assert "on a budget of its own" in said

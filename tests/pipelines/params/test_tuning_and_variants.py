@@ -60,6 +60,9 @@ def marks(loaded):
 def test_every_method_gets_the_same_search_over_all_of_its_stages(size, steps, tmp_path):
     made = load(tmp_path, methods=NINE, size=size, tune=RATES, seeds=[0, 1])
     for name, row in made.compared.items():
+        if row.stands_apart:
+            assert not row.preparing
+            continue
         for stage in row.stages:
             assert tried(made, stage) == [{"rate": 1e-3}, {"rate": 1e-2}]
         assert searches.steps(made, name) == steps

@@ -37,6 +37,9 @@ IN_STEP = "in_step"
 SCRATCH = "scratch"
 """The `start` of experiments that begin with random weights."""
 
+DOUBLING = ("ada_lite", "ada_tsr", "ada_vsr", "cascade", "temporal_profile", "zooming_slowmo")
+"""Our networks that double the frame rate. The others keep it."""
+
 MOST_STORES = 20
 """The most clip stores of one training. In dvc.yaml, a stage has a fixed number of dependencies."""
 MOST_HELD_OUT = 5
@@ -228,12 +231,22 @@ class Latents(Strict):
     """The initial checkpoint for the second training stage of latent diffusion.
 
     It is the trained experiment `start`, with the latents that it samples for the training clips of
-    `corpus` under `degradation`.
+    `corpus` under `degradation`. Both may be lists, and must be those of the experiment.
     """
 
     start: Name
-    corpus: Name
-    degradation: Name
+    corpus: OneOrMore
+    degradation: OneOrMore
+
+    @property
+    def pairs(self) -> list[tuple[str, str]]:
+        """Each (corpus, degradation) that it has latents of."""
+        return list(product(as_list(self.corpus), as_list(self.degradation)))
+
+    @property
+    def sampled_on(self) -> str:
+        """Its pairs as text, like `Experiment.trained_on`."""
+        return "/".join("+".join(as_list(names)) for names in (self.corpus, self.degradation))
 
 
 class Experiment(MethodProfile):

@@ -20,7 +20,8 @@ LIMIT = settings.MAX_YAML_VALUES.variable
 _BYTES_PER_VALUE = 4
 """A file's size limit in bytes is this multiple of its limit on the number of values."""
 
-_WITH_EXPONENT = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)[eE][-+]?\d+")
+WITH_EXPONENT = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)[eE][-+]?\d+")
+"""A number such as `1e-3`, which PyYAML reads as text."""
 
 
 class _TooManyValues(Exception):
@@ -123,7 +124,7 @@ def _tag_numbers(node: yaml.Node, in_options: bool) -> None:
             _tag_numbers(item, in_options)
     elif in_options and isinstance(node, yaml.ScalarNode):
         is_quoted = bool(node.style)
-        if not is_quoted and _WITH_EXPONENT.fullmatch(node.value):
+        if not is_quoted and WITH_EXPONENT.fullmatch(node.value):
             node.tag = "tag:yaml.org,2002:float"
 
 

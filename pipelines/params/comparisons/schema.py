@@ -10,6 +10,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, PositiveInt, model_
 
 from pipelines.params.base import Name, Names, OneOrMore, Seed, Strict, _check_unique, as_list
 from pipelines.params.priors import PriorNames
+from pipelines.params.yaml_files import WITH_EXPONENT
 
 Size = Literal["small", "published"]
 
@@ -77,6 +78,11 @@ def _check_each_once(methods: list[ComparedMethod]) -> list[ComparedMethod]:
     return methods
 
 
+def _as_number(value: object) -> object:
+    """Read `1e-3` as a number, since only numbers can lie at the edge of a search."""
+    return float(value) if isinstance(value, str) and WITH_EXPONENT.fullmatch(value) else value
+
+
 def _check_tune(tune: dict[str, Any]) -> dict[str, Any]:
     for key, values in tune.items():
         if key == STEPS:
@@ -87,7 +93,8 @@ def _check_tune(tune: dict[str, Any]) -> dict[str, Any]:
         elif not isinstance(values, list) or len(values) < 2:
             raise ValueError(f"list at least two values of `{key}`, or set it under `training`")
         else:
-            _check_unique(values)
+            tune[key] = [_as_number(value) for value in values]
+            _check_unique(tune[key])
     return tune
 
 

@@ -141,6 +141,12 @@ def test_a_winner_is_at_the_edge_if_no_value_lies_beyond_it(psnrs, rate, at_edge
     assert (found["chosen"]["rate"], found["at_edge"]) == (rate, at_edge)
 
 
+def test_a_rate_without_a_decimal_point_is_a_number(tmp_path):
+    made = load(tmp_path, tune={"rate": ["1e-3", "1e-2"]})
+    assert "- 1e-3\n" in (tmp_path / "params.yaml").read_text()
+    assert tried(made, "papers_mine") == [{"rate": 0.001}, {"rate": 0.01}]
+
+
 def test_a_row_fails_if_all_of_its_points_have_diverged(tmp_path):
     made = load(tmp_path, tune=RATES)
     for point in made.experiments["papers_mine"].search:

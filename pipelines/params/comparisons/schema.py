@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from itertools import product
 from typing import Annotated, Any, Literal, Self
@@ -88,6 +89,11 @@ def _check_tune(tune: dict[str, Any]) -> dict[str, Any]:
         if key == STEPS:
             if type(values) is not int or values < 1:
                 raise ValueError(f"`{STEPS}` is the length of each point: set it to one number")
+        elif not re.fullmatch("[a-z0-9_]+", key):  # it becomes a part of the points' names
+            raise ValueError(
+                f"`{key}` is no key of a recipe: list whole values of one, such as `rate` or "
+                "`optimiser`"
+            )
         elif key in _NOT_TUNED:
             raise ValueError(f"`{key}` cannot be tuned: remove it")
         elif not isinstance(values, list) or len(values) < 2:

@@ -215,6 +215,7 @@ def test_one_word_gives_the_pretraining_of_the_shipped_weights(word, tmp_path):
         ({"tune": {"rate": 0.1}}, "at least two values of `rate`"),
         ({"tune": {"rat": [0.1, 0.2]}}, "mine: .*did you mean 'rate'"),
         ({"tune": {"rate": [0.1, -1]}}, "mine: 'training.rate' is -1"),
+        ({"tune": {"optimiser.decay": [0, 0.1]}}, "`optimiser.decay` is no key of a recipe"),
         ({"tune": {"seed": [0, 1]}}, "`seed` cannot be tuned"),
         ({"tune": {"iterations": [10, 20]}}, "length of each point"),
         ({"tune": RATES, "training": {"rate": 0.1}}, "under both `training` and `tune`"),

@@ -188,6 +188,8 @@ def check_options(params: Params) -> None:
         changed = _changed_keys(tested, control)
         if "method" in changed or not any(key.startswith("training.") for key in changed):
             continue
+        if _profiles_recipe(params, claim.with_[0]) == _profiles_recipe(params, claim.without[0]):
+            continue  # no profile changes the recipe, as in a trial's copy of a comparison's rows
         tested_options = [key for key in tested if key.startswith("options.")]
         control_options = [key for key in control if key.startswith("options.")]
         if bool(tested_options) != bool(control_options):
@@ -196,6 +198,13 @@ def check_options(params: Params) -> None:
                 f"{', '.join(tested_options + control_options)}, which `inherits` does not copy: "
                 "write the `options` into both profiles, even if they are meant to differ."
             )
+
+
+def _profiles_recipe(params: Params, name: str) -> Settings | None:
+    """The recipe of a network's profile, without the keys of the network's own `training`."""
+    entry = params.networks_tested[name]
+    training = params.methods[entry.method][entry.profile].training
+    return training.model_dump(mode="json") if training else None
 
 
 def _describe_key(params: Params, key: str, tested: Any, control: Any) -> list[str]:

@@ -17,6 +17,7 @@ from pipelines.params import controls, searches
 from pipelines.params.cells import select
 from pipelines.params.comparisons.table import table
 from pipelines.report.analysis.lineup import Lineup
+from pipelines.runtime.trial import scratch
 from pipelines.support.errors import Diverged, VSRError
 from pipelines.training import search
 from pipelines.training.preflight import variants
@@ -172,6 +173,16 @@ def test_a_claim_finds_the_seeds_of_a_variant(tmp_path):
         load(tmp_path, {"comparisons": twice, "claims": {"skip": CLAIM}})
     made = load(tmp_path, {"comparisons": twice, "claims": {"skip": CLAIM | {"comparison": "b"}}})
     assert made.claims["skip"].with_ == ["b_mine", "b_mine_seed1"]
+
+
+def test_a_trial_accepts_a_claim_on_a_variant_with_its_own_training(tmp_path):
+    methods = ["mine", NO_SKIP | {"training": {"ema": 0.9}}]
+    made = load(tmp_path, {"claims": {"skip": CLAIM}}, methods=methods)
+    for file, tree in scratch.reduced(tmp_path, made).items():
+        (tmp_path / file).write_text(yaml.safe_dump(tree))
+    reduced = params.load(tmp_path / "params.yaml")
+    controls.check_options(reduced)
+    assert not reduced.compared and len(controls.differences(reduced, reduced.claims["skip"])) == 2
 
 
 def test_a_row_has_its_own_initial_checkpoint(tmp_path):

@@ -91,12 +91,13 @@ def select(loaded: Params, targets: Collection[str] = ()) -> Selection:
 def timed_by(loaded: Params) -> dict[str, str]:
     """Map each experiment of a comparison to the one of its row whose time and size are measured.
 
-    The networks of a row differ only in their weights, so one measurement serves all of them.
+    Its seeds differ only in their weights, so one measurement serves all of them. With
+    `train: each`, its other networks may be tested on LR frames of another size, and have their own.
     """
-    first: dict[tuple[str, str], str] = {}
+    first: dict[tuple[object, ...], str] = {}
     for name, place in sorted(loaded.compared.items(), key=lambda item: item[1].seed):
-        first.setdefault(place.row, name)
-    return {name: first[place.row] for name, place in loaded.compared.items()}
+        first.setdefault((place.row, place.degradations), name)
+    return {name: first[place.row, place.degradations] for name, place in loaded.compared.items()}
 
 
 def _is_allowed(loaded: Params, cell: Cell) -> bool:

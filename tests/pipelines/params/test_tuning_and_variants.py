@@ -86,6 +86,7 @@ def test_each_network_has_its_own_search_without_the_keys_that_its_row_sets(tmp_
         recipe = made.profile_of(name).training
         assert made.experiments[name].degradation == "bd_x4"
         assert {"rate": recipe.rate, "ema": recipe.ema} == values
+    assert {"papers_mine_bi_x4", "papers_mine_bd_x4"} <= dict(select(made).measured).keys()
     assert marks(made) == {"papers_mine_bi_x4": ("initial checkpoint",)}  # and not its search
 
 

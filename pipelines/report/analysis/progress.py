@@ -34,7 +34,7 @@ IGNORES_NEIGHBOURS = "no gain from neighbours"
 AT_EDGE = "at the edge of its search"
 
 MARKS = {
-    NOT_BEGUN: f"it validates less than {_GAIN} dB above bicubic, or above its random initial weights",
+    NOT_BEGUN: f"it hardly improves, and validates less than {_GAIN} dB above bicubic or its random initial weights",
     IMPROVING: f"twice the steps would probably add {_GAIN} dB or more",
     IGNORES_NEIGHBOURS: f"the neighbouring frames add less than {_ABOUT_ZERO} dB on the validation clips",
     AT_EDGE: "the best value was the lowest or the highest one tried, so another may be better",
@@ -97,12 +97,14 @@ def state_of(networks: Sequence[Network], is_from_scratch: bool) -> str:
     if not all("history" in run.record for run in runs):
         return UNRECORDED
     aims_at_psnr = all(run.record["history"]["aims_at_psnr"] for run in runs)
-    if fmean(_learned(each, is_from_scratch, aims_at_psnr) for each in networks) < _GAIN:
+    learned = fmean(_learned(each, is_from_scratch, aims_at_psnr) for each in networks)
+    # A larger budget lengthens every stage, so it would help if any of them still improves.
+    is_rising = fmean(max(map(_late_gain, network)) for network in networks) >= _GAIN
+    if learned < _GAIN and not is_rising:  # one that starts far below bicubic may still be rising
         return NOT_BEGUN
     if not all(_has_early_validation(run.record["history"]) for run in runs):
         return TOO_FEW
-    # A larger budget lengthens every stage, so it would help if any of them still improves.
-    if fmean(max(map(_late_gain, network)) for network in networks) >= _GAIN:
+    if is_rising:
         return IMPROVING
     return LEVELLED_OFF if aims_at_psnr else OTHER_AIM
 

@@ -81,6 +81,8 @@ def test_a_cosine_spends_half_of_its_rate_in_about_a_quarter_of_the_steps():
         ("scratch", [0.12] * 9, True, NOT_BEGUN),  # PyTorch's bicubic, untrained
         ("lite", [0.12] * 9, True, progress.LEVELLED_OFF),
         ("scratch", RISING, True, IMPROVING),
+        ("scratch", [-18, -11, -7, -5, -4, -3.5, -3.2, -3, -3], True, IMPROVING),  # no skip
+        ("scratch", [-18, -3], True, progress.TOO_FEW),
         ("scratch", RISING[::4], True, progress.TOO_FEW),
         ("scratch", [0, 0.01], True, NOT_BEGUN),
         ("scratch", [0] + [-1] * 8, False, progress.OTHER_AIM),

@@ -201,7 +201,12 @@ class Answer:
         names = _names(self.ranked)
         sentences = []
         for mark, of_one, of_several, effect in (
-            (progress.NOT_BEGUN, "has not", "have not", "begun to learn: raise `iterations`"),
+            (
+                progress.NOT_BEGUN,
+                "has not",
+                "have not",
+                "begun to learn: train for more iterations",
+            ),
             (progress.IMPROVING, "was", "were", "still improving"),
         ):
             marked = [names[each.method] for each in self.ranked if mark in each.cell.caveats]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -345,15 +345,18 @@ def _initial_networks(params: Params, start: str) -> tuple[str, ...]:
     return (join.first, join.second) if join else (start,)
 
 
-def trained(params: Params) -> list[Trained]:
-    """Describe how each experiment of params.yaml is trained, as rows for the report."""
+def trained(params: Params, as_run: Mapping[str, Training] | None = None) -> list[Trained]:
+    """Describe how each experiment of params.yaml is trained, as rows for the report.
+
+    `as_run` has recipes with the values that their searches chose, by the experiment's name.
+    """
     rows = []
     for name, experiment in params.experiments.items():
         profile = params.profile_of(name)
         method = described.with_settings(
             f"{experiment.method}, {experiment.profile}", profile.options
         )
-        training = experiment.training(profile)
+        training = (as_run or {}).get(name) or experiment.training(profile)
         recipe = described.training(training) if training else "not trained"
         start = " and ".join(_initial_networks(params, experiment.start))
         rows.append(Trained(name, method, _training_data(experiment, training), start, recipe))

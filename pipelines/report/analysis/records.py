@@ -10,12 +10,12 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
 from pipelines.evaluation.results import Cell
-from pipelines.params import Params
+from pipelines.params import Params, searches
 from pipelines.report.analysis import budgets
 from pipelines.report.analysis.budgets import Stage
 from pipelines.support import layout
@@ -36,6 +36,7 @@ class StageRun:
     """A stage as it ran.
 
     Attributes:
+        stage: its recipe has the values that a search has chosen, as far as they are known.
         record: the part of its record that the report shows; empty if that was not pulled.
         before: the steps of all earlier stages.
         steps: its own steps. Without a record, they are the planned ones.
@@ -76,9 +77,17 @@ def of_result(params: Params, cell: Cell) -> list[StageRun]:
         elif reported:
             steps = reported["steps"][index]
             shown = reported["records"][index] if "records" in reported else {}
-        runs.append(StageRun(stage, shown, before, steps))
+        runs.append(StageRun(_as_tuned(params, stage, shown), shown, before, steps))
         before += steps
     return runs
+
+
+def _as_tuned(params: Params, stage: Stage, record: Record) -> Stage:
+    """A stage whose recipe has the values that its search has chosen, if the record has them."""
+    if not stage.experiment.search or "search" not in record:
+        return stage
+    tuned = searches.with_chosen(params, stage.name, record["search"]["chosen"])
+    return replace(stage, training=tuned.profile_of(stage.name).training or stage.training)
 
 
 def seconds_of_stages(cell: Cell, runs: list[StageRun]) -> list[float] | None:

@@ -14,7 +14,7 @@ from typing import Any
 
 from pipelines import weights
 from pipelines.evaluation.results import Cell
-from pipelines.params import Params
+from pipelines.params import Params, Training
 from pipelines.params.optimisation import Loss, NetworkLoss, OwnLoss
 from pipelines.report.analysis import facts, lineup, progress, recipes, records, titles
 from pipelines.report.analysis.lineup import Entrant, Lineup
@@ -83,15 +83,15 @@ class Row:
     def losses(self) -> str:
         """The loss of each stage, such as `MSE, then L1 + 0.1 FFT`; equal stages are named once."""
         of_stages = []
-        for stage in self.entrant.budget.stages:
-            terms = [_term(loss) for loss in stage.training.losses if loss.weight]
+        for run in self.networks[0]:
+            terms = [_term(loss) for loss in run.stage.training.losses if loss.weight]
             of_stages.append(" + ".join(terms))
         return ", then ".join(dict.fromkeys(of_stages))
 
     @property
     def sample_size(self) -> str:
         """The frames and the LR pixels of a sample, such as `5 × 24²`."""
-        stages = [stage.training for stage in self.entrant.budget.stages]
+        stages = [run.stage.training for network in self.networks for run in network]
         return ", ".join(dict.fromkeys(f"{each.clip_length} × {each.crop}²" for each in stages))
 
     @property
@@ -175,6 +175,12 @@ def rows(
     return table
 
 
+def tuned_recipes(table: Sequence[Row]) -> dict[str, Training]:
+    """The recipe of each stage that had a search, with the chosen values, by its experiment."""
+    stages = [run.stage for row in table for network in row.networks for run in network]
+    return {stage.name: stage.training for stage in stages if stage.experiment.search}
+
+
 def _samples(network: Network) -> int:
     return sum(run.stage.training.batch * run.steps for run in network)
 
@@ -186,7 +192,7 @@ def _optimiser(run: StageRun) -> str:
 def _search(run: StageRun) -> str:
     """Describe the search of a stage, such as `rate 0.003 of 0.001 to 0.01 (3 × 30 steps)`."""
     if "search" not in run.record:
-        return "none"
+        return "not recorded" if run.stage.experiment.search else "none"
     search = run.record["search"]
     choices = []
     for key, chosen in search["chosen"].items():

@@ -267,6 +267,7 @@ def _content(
         pair, pair_cells = tested[index]
         sections.append(_section(f"pair-{index}", entrants, pair, pair_cells, cells, styles, album))
     with_scores = {cell.method for cell in applicable}
+    how_trained = summary.how_trained(params, cells, summaries)
     return {
         "about": answer.QUESTION,
         "claims": findings,
@@ -285,7 +286,7 @@ def _content(
         "films": films,
         "missing_metrics": missing_metrics.sentences(params, cells),
         "links_videos": [film for film in itertools.chain(*films) if film and film.linked],
-        "how_trained": summary.how_trained(params, cells, summaries),
+        "how_trained": how_trained,
         "training_columns": training_table.COLUMNS,
         "training_figures": training_table.FIGURES,
         "training_legend": training_table.LEGEND,
@@ -328,7 +329,7 @@ def _content(
         "real_time": facts.real_time(costs),
         "priors": facts.priors(run),
         "starts": facts.starts(run),
-        "trained": facts.trained(run),
+        "trained": facts.trained(run, training_table.tuned_recipes(how_trained)),
         "recipes": facts.outlines(run),
         "inputs": facts.inputs(cells),
         "versions": versions,

@@ -7,7 +7,17 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from pipelines.report.analysis import answer, budgets, gains, progress, records, tables
+from pipelines.report.analysis import (
+    answer,
+    budgets,
+    facts,
+    gains,
+    progress,
+    records,
+    summary,
+    tables,
+    trainings,
+)
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.report.analysis.progress import AT_EDGE, IGNORES_NEIGHBOURS, IMPROVING, NOT_BEGUN
 from pipelines.report.render import charts, learning_curves, page
@@ -151,9 +161,9 @@ def test_a_second_stage_continues_the_steps_and_the_time_of_the_first(tmp_path):
         curves.write(tmp_path, f"key of {name}", {steps: {"steps_per_second": speed}})
     notes = ["trained for 10 steps on parallax/bi_x4", "kept step 5: 22.00 dB in validation"]
     cells = score(tmp_path, params, {"second": 1}, notes=notes)
-    trainings, _ = learning_curves.read(params, cells)
+    read, _ = learning_curves.read(params, cells)
     styles = charts.series_of(params, cells)
-    by_step, by_time = learning_curves.of_results(Lineup(params), cells, trainings, styles)
+    by_step, by_time = learning_curves.of_results(Lineup(params), cells, read, styles)
     assert by_step.lines[0][0] == [0, 20, 40, 45, 50] and by_time.lines[0][0] == [0, 5, 10, 20, 30]
     marked_twice = progress.marked(progress.marked(cells, params), params)
     table = tables.suite(params, "all", marked_twice)
@@ -161,3 +171,19 @@ def test_a_second_stage_continues_the_steps_and_the_time_of_the_first(tmp_path):
         "trained for 50 steps in 2 stages, the last 10 on parallax/bi_x4",
         "kept step 5 of the last stage: 22.00 dB in validation",
     )
+
+
+def test_the_tables_give_the_values_that_a_search_chose(tmp_path):
+    tune = {"batch": [3, 7], "crop": [16, 20]}
+    params = comparison(tmp_path, degradations=["bi_x4"], training={"iterations": 120}, tune=tune)
+    points = [{"values": {"batch": batch, "crop": 16}, "psnr": 20 + batch} for batch in (3, 7)]
+    search = {"steps": 24, "points": points, "chosen": points[1]["values"], "at_edge": ["batch"]}
+    write_record(tmp_path, "papers_basicvsr", RISING, search=search)
+    cells = score(tmp_path, params, {"papers_basicvsr": 1, "papers_edvr": 2})
+    tuned, not_pulled = rows = summary.how_trained(params, cells, [])
+    assert tuned.samples == 7 * 120 and tuned.sample_size.endswith("× 16²")
+    recipes = {
+        each.name: each.recipe for each in facts.trained(params, trainings.tuned_recipes(rows))
+    }
+    assert recipes["papers_basicvsr"].startswith("120 steps of 7 crops")
+    assert "not recorded" in not_pulled.tuning_cells()

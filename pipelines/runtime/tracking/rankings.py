@@ -19,7 +19,7 @@ from statistics import fmean
 
 from pipelines.evaluation.results import Cell
 from pipelines.params import Params, Suite
-from pipelines.report.analysis import answer, gains, summary, tables, titles, trainings
+from pipelines.report.analysis import answer, gains, progress, summary, tables, titles, trainings
 from pipelines.report.analysis.gains import Gain
 from pipelines.report.analysis.lineup import Lineup
 from pipelines.runtime import branches, tracking
@@ -146,7 +146,7 @@ def update(
             wanted |= _log_standing(run, tags, metric, key, standing)
         seeds = max((each[key].seeds for each in standings.values() if key in each), default=1)
         wanted[SEEDS] = f"mean of {seeds}" if seeds > 1 else None
-        wanted[CAVEAT] = "; ".join(tables.caveats_of(cell)) or None
+        wanted[CAVEAT] = "; ".join(_caveats(cell)) or None
         wanted[NEIGHBOURS] = neighbours.get(key, tags.get(NEIGHBOURS))
         run.tag(membership.changed(tags, wanted))
         evaluations[key] = _Evaluation(cell, wanted, links.run(run.id))
@@ -256,6 +256,11 @@ def _training_tags(row: trainings.Row | None) -> membership.Changes:
     tags[NOTE] = row.entrant.note or None
     tags[BUDGET] = f"other {', '.join(row.other_budget)}" if row.other_budget else None
     return tags
+
+
+def _caveats(cell: Cell) -> list[str]:
+    """The warnings of a result, without those that the tag `MARKS` has."""
+    return [caveat for caveat in tables.caveats_of(cell) if caveat not in progress.MARKS]
 
 
 def _key(cell: Cell) -> Key:
@@ -415,7 +420,7 @@ def _view(
     records = [origins[method].record for method, _, _ in table.rows]
     if any("neighbours_gain" in record for record in records):
         columns[views.tag(NEIGHBOURS)] = 120
-    if any(tables.caveats_of(results[key]) for key in table.rows):
+    if any(_caveats(results[key]) for key in table.rows):
         columns[views.tag(CAVEAT)] = 280
     if any(standing[key].seeds > 1 for key in table.rows if key in standing):
         columns[views.tag(SEEDS)] = 90

@@ -22,7 +22,7 @@ import vsr as library
 from docs.mlflow import screenshots
 from pipelines.evaluation import results
 from pipelines.params import ROOT, Params, load
-from pipelines.report.analysis import colours, titles
+from pipelines.report.analysis import colours, progress, titles
 from pipelines.runtime import experiments, tracking
 from pipelines.runtime.tracking import crops, curves, rank_page, tracked, web
 from pipelines.training import saved_network
@@ -153,6 +153,7 @@ def test_an_evaluation_has_its_training_weights_search_and_neighbours(client, tm
     training = train("basicvsr_bi", params, search=SEARCH, neighbours_gain=0.284)
     methods = {"bicubic": "bicubic", "basicvsr_bi": "basicvsr"}
     cells = results.load(fabricated.results(tmp_path / "results", methods, ["bi_x4"]))
+    cells = progress.marked(cells, params)
     report(tmp_path, cells, params)
     (run,) = tracking.find_runs(tracked.EVALUATIONS, "tags.`vsr.name` = 'basicvsr_bi'")
     data, trained = client.get_run(run.id).data, client.get_run(training.id).data
@@ -161,9 +162,7 @@ def test_an_evaluation_has_its_training_weights_search_and_neighbours(client, tm
     for tags in data.tags, trained.tags:
         assert (tags["Search chose"], tags["Search at edge"]) == ("rate 0.001", "rate")
         assert tags["Search points"].startswith("rate 0.001: 26.10 dB; rate 0.003: diverged")
-    assert "at the edge of its search" in data.tags["Marks"] and data.tags["Marks"] in ranking(
-        client
-    )
+    assert progress.AT_EDGE in data.tags["Marks"] and ranking(client).count(progress.AT_EDGE) == 1
     notes = artifact(client, run.id, "notes.md")
     assert fabricated.NOTE in notes and "| 26.10 dB | chosen, at the edge of rate |" in notes
     description, model_id = data.tags["mlflow.note.content"], trained.tags["vsr.model.id"]

@@ -124,6 +124,11 @@ class Answer:
         return self.ranked + self.apart
 
     @property
+    def ranks_all_trained(self) -> bool:
+        """Whether no method that was trained here stands apart, as the published SDATC does."""
+        return not any(contender.entrant.is_trained for contender in self.apart)
+
+    @property
     def best(self) -> Contender:
         return self.ranked[0]
 
@@ -524,7 +529,8 @@ def sentence(found: Sequence[Answer]) -> str:
     score = with_unit(metric, metric.write(best.value))
     text = f"{best.named} is best on {first.pair.label} with {score}"
     if first.second is None:
-        text = f"{best.named} is the only trained method on {first.pair.label}, with {score}"
+        kind = "trained" if first.ranks_all_trained else "ranked"
+        text = f"{best.named} is the only {kind} method on {first.pair.label}, with {score}"
     if best.gain:
         text += f", {with_unit(metric, gained(metric, best.gain))} over {first.reference}"
     if best.cell.timing:

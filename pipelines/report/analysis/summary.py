@@ -88,7 +88,8 @@ class Column:
         if self.is_reference(best):
             return f"Use {name}: no other method scored better."
         gain = best.gain if self.reference else None
-        leads = "leads" if ranking.second else "is the only method trained here,"
+        rivals = "method trained here" if ranking.ranks_all_trained else "ranked method"
+        leads = "leads" if ranking.second else f"is the only {rivals},"
         merit = f"scores {score}"
         if gain:
             amount = ranking.amount(gain.mean)
@@ -107,8 +108,8 @@ class Column:
             return f"{name} {leads} and {merit}."
         if ranking.level:
             return f"{name} leads and {merit}.{self._ties()}"
-        others = "trained here" if ranking.apart else "tested"
-        return f"Use {name}: it {merit}, and beats every other method {others}."
+        others = rivals if ranking.apart else "method tested"
+        return f"Use {name}: it {merit}, and beats every other {others}."
 
     def _ties(self) -> str:
         """A space and a sentence that names all methods over which the lead is not significant."""
@@ -236,6 +237,8 @@ class Summary:
                 meanings[BEST] += ", among the methods trained here if it has any"
             if all(column.ranking.apart for column in self.columns):
                 meanings[BEST] = "the best mean score among the methods trained here"
+            if not all(column.ranking.ranks_all_trained for column in self.columns):
+                meanings[BEST] = "the best mean score among the ranked methods"
         if any(entry and entry.deviation is not None for row in self.rows for entry in row.entries):
             meanings["±"] = "the standard deviation over seeds"
         if any(row.other_budget for row in self.rows):

@@ -396,3 +396,15 @@ def test_only_a_comparison_asks_for_the_weights_of_lpips(tmp_path, monkeypatch, 
     assert LPIPS not in caplog.text
     readiness.check(compared, ["score@bicubic-parallax-bi_x4"])  # tests may not download
     assert f"{LPIPS} is left out of the tables" in caplog.text
+
+
+def test_the_best_is_not_said_to_beat_a_trained_method_that_stands_apart(tmp_path):
+    keys = {"size": "published", "degradations": ["bi_x4"], "references": ["bicubic"]}
+    entry = keys | {"methods": ["basicvsr", "edvr", "sdatc"], "corpus": "parallax", "seeds": [0, 1]}
+    params = load(tmp_path, comparisons={"papers": entry})
+    gain = {"basicvsr": 2, "edvr": 1, "sdatc": 3}
+    given = {name: gain[each.method] for name, each in params.compared.items()}
+    (table,) = summary.summaries(params, score(tmp_path, params, given | {"bicubic": 0}))
+    advice = table.columns[0].advice()
+    assert "beats every other ranked method" in advice and "SDATC is 1.00 dB better" in advice
+    assert "trained here" not in advice + table.legend()[summary.BEST]

@@ -81,6 +81,7 @@ def test_all_stages_leave_their_results(project: Project) -> None:
         *METHODS,
         *priors,
         "report",
+        "ranking",
     }
     cells = results.load(project.root / "results")
     assert [cell.method for cell in cells] == sorted(METHODS)

@@ -3,6 +3,7 @@
 import copy
 import difflib
 import random
+from collections import Counter
 
 import pytest
 import yaml
@@ -126,7 +127,9 @@ def test_values_of_the_shipped_files_can_be_set_and_all_comments_stay(file):
         wanted = changed(wanted, keys, f"value_{number}")
     edited = yaml_editor.with_values(text, wanted)
     assert yaml.load(edited, yaml.CSafeLoader) == wanted
-    assert edited.count("#") == text.count("#")
+    # An alias that becomes a mapping of its own may repeat the comment of its anchor.
+    before, after = (Counter(yaml_editor.comments(each)) for each in (text, edited))
+    assert before <= after and before.keys() == after.keys()
     assert edited.count("\n") < 1.05 * text.count("\n")
 
 

@@ -97,6 +97,8 @@ def main() -> None:
         page.reload()  # MLflow measures the rows of a table only once
         best = page.get_by_test_id("virtualized-table").get_by_role("link").first
         best.wait_for()
+        path_on_this_machine = page.get_by_text("file://").first
+        path_on_this_machine.evaluate("element => element.style.visibility = 'hidden'")
         capture(page, OUT.with_suffix(".webp"))
         best.click()
         page.get_by_role("link", name="Weights").wait_for()

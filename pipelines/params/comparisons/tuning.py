@@ -13,6 +13,7 @@ from pipelines.params.comparisons.schema import PAPERS, PRETRAINED, STEPS
 from pipelines.params.comparisons.table import table
 from pipelines.params.comparisons.trainings import Trainings, fine_tuning_rate
 from pipelines.params.methods import MOST_READS
+from pipelines.params.splits import splits
 from pipelines.support.disk import digests
 from pipelines.support.errors import VSRError
 
@@ -64,7 +65,14 @@ def _default_grid(row: Row) -> dict[str, list[Any]]:
     if row.chosen.start == PRETRAINED:
         return shipped | {"rate": [fine_tuning_rate(rate) for rate in shipped["rate"]]}
     has_recipe = any(row.profile(stage).training for stage in row.needs.stages)
-    return {} if has_recipe else shipped
+    return shipped if not has_recipe and _sets_clips_aside(row) else {}
+
+
+def _sets_clips_aside(row: Row) -> bool:
+    """Whether a row has clips to choose on. A search that nobody asked for must not hold out any."""
+    keeps_last = (row.comparison.common_keys | row.chosen.training).get("keep") == "last"
+    corpora = row.generated.written.corpora
+    return not keeps_last or any("validation" in splits(corpora[name]) for name in row.corpora)
 
 
 def add(trainings: Trainings, network: str) -> Points:

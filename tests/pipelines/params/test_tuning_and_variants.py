@@ -109,6 +109,15 @@ def test_by_default_only_a_network_without_a_rate_gets_the_shipped_search(
     assert tried(made, "papers_dap") == []
 
 
+@pytest.mark.parametrize(
+    ("held_out", "points"), [({"test": 1}, 0), ({"test": 1, "validation": 1}, 3)]
+)
+def test_a_search_that_nobody_asked_for_holds_out_no_clips(held_out, points, tmp_path):
+    corpora = {"own": {"kind": "frames", "source": "own", "split": "train", "hold_out": held_out}}
+    keys = {"methods": ["mine"], "corpus": "own", "training": {"keep": "last"}}
+    assert len(tried(load(tmp_path, {"corpora": corpora}, **keys), "papers_mine")) == points
+
+
 def test_the_key_of_a_training_has_the_chosen_value_as_if_it_were_written(tmp_path):
     def key(psnrs, **keys):
         cells = dvc_yaml.cells(Study(made := load(tmp_path, **keys)))

@@ -228,6 +228,11 @@ def read(folder: Path) -> Record:
     return cast(Record, _current(record, folder / RECORD))
 
 
+def read_if_pulled(folder: Path) -> Record:
+    """Like `read`, but empty if the folder has no record, as in a clone that has not pulled it."""
+    return read(folder) if (folder / RECORD).is_file() else {}
+
+
 def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
     """Return a record in the current format. `path` is its file, for the error if it is too new."""
     check_version("record of a network", path, record.get("version"), VERSION)

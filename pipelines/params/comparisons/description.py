@@ -33,7 +33,7 @@ def lines(loaded: Params, key: str) -> list[str]:
 
 def _stage(loaded: Params, name: str) -> str:
     training = loaded.profile_of(name).training
-    return f"{name} ({_steps(training.iterations)})" if training else name
+    return f"{name} ({counted(training.iterations, 'step')})" if training else name
 
 
 def _start(loaded: Params, name: str) -> str:
@@ -46,7 +46,7 @@ def _start(loaded: Params, name: str) -> str:
     if start is None:
         return name
     if start.training:
-        return f"{name} ({_steps(start.training.iterations)})"
+        return f"{name} ({counted(start.training.iterations, 'step')})"
     return f"the weights {start.weights}" if start.weights else name
 
 
@@ -54,8 +54,5 @@ def _search(loaded: Params, name: str) -> str:
     experiment = loaded.experiments[name]
     points = counted(len(experiment.search or ()), "training")
     keys = " and ".join(f"`{key}`" for key in experiment.searched_keys)
-    return f"with the {keys} of the best of {points} of {_steps(searches.steps(loaded, name))}"
-
-
-def _steps(count: int) -> str:
-    return f"{count:,} step{'s' * (count != 1)}"
+    steps = counted(searches.steps(loaded, name), "step")
+    return f"with the {keys} of the best of {points} of {steps}"

@@ -51,6 +51,11 @@ class Row:
         return paper.note if paper else None
 
     @property
+    def start(self) -> str:
+        """The `start` that it asks for: its own, or else the comparison's."""
+        return self.chosen.start or self.comparison.start
+
+    @property
     def stands_apart(self) -> bool:
         """Whether it has a budget like its paper's, while the other rows have a common one."""
         comparison = self.comparison
@@ -102,7 +107,7 @@ class Row:
             if name not in profiles:
                 raise unknown(f"profile of {chosen.method}", name, profiles)
             needs = Needs(stages=[networks.stage_of(chosen, name, profiles[name])])
-            is_from_scratch = (chosen.start or comparison.start) == SCRATCH
+            is_from_scratch = self.start == SCRATCH
             if comparison.size == "published" and comparison.conventions and not is_from_scratch:
                 parts = networks.parts_of(chosen.method, profiles[name])
                 return needs.model_copy(update={"parts": parts})

@@ -14,7 +14,7 @@ from pipelines.support.errors import VSRError
 
 def is_fine_tuned(row: Row) -> bool:
     """Whether a row starts from its shipped weights, or from some that it gets in the same way."""
-    return _asked(row) == PRETRAINED or _has_shipped_weights(row)
+    return row.start == PRETRAINED or _has_shipped_weights(row)
 
 
 def pretrained(row: Row) -> str:
@@ -23,7 +23,7 @@ def pretrained(row: Row) -> str:
 
 
 def _has_shipped_weights(row: Row) -> bool:
-    return row.needs.weights is not None and _asked(row) in (SHIPPED, row.needs.weights)
+    return row.needs.weights is not None and row.start in (SHIPPED, row.needs.weights)
 
 
 def first(row: Row) -> str:
@@ -33,15 +33,15 @@ def first(row: Row) -> str:
         VSRError: the row cannot begin with what its `start` names.
     """
     needs = row.needs
-    if _asked(row) == PRETRAINED:
+    if row.start == PRETRAINED:
         return pretrained(row)
     if _has_shipped_weights(row):
         last = needs.stages[-1]
         options = row.profile(last).options
         entry = {"network": last.method, "options": options, "weights": needs.weights}
         return _add(row, f"{row.chosen.method}_start", entry)
-    if _asked(row) not in (SHIPPED, SCRATCH):
-        return _named(row, _asked(row))
+    if row.start not in (SHIPPED, SCRATCH):
+        return _named(row, row.start)
     parts = [_part(row, part) for part in needs.parts]
     if len(parts) == 2:
         entry = {"first": parts[0], "second": parts[1]}
@@ -61,7 +61,7 @@ def later(row: Row, before: str, stage: Stage, learnt: list[str]) -> str:
     if stage.from_latents and may_store and (row.stands_apart or row.comparison.training == PAPERS):
         entry = {"start": before, "corpus": _short(row.corpora), "degradation": _short(learnt)}
         return row.generated.add("latents", f"{before}_latents", entry)
-    is_named = _asked(row) not in (SHIPPED, SCRATCH, *row.generated.written.joins)
+    is_named = row.start not in (SHIPPED, SCRATCH, *row.generated.written.joins)
     if is_fine_tuned(row) or is_named:  # it may have modules that the stage before lacks
         entry = {"first": first(row), "second": before}
         return row.generated.add("joins", f"{before}_joined", entry)
@@ -70,10 +70,6 @@ def later(row: Row, before: str, stage: Stage, learnt: list[str]) -> str:
 
 def _short(names: list[str]) -> str | list[str]:
     return names[0] if len(names) == 1 else names
-
-
-def _asked(row: Row) -> str:
-    return row.chosen.start or row.comparison.start
 
 
 def _add(row: Row, name: str, entry: dict[str, Any]) -> str:
@@ -85,7 +81,7 @@ def _part(row: Row, part: str) -> str:
     if part in row.generated.written.starts:
         return part
     entry = table().parts[part]
-    if "weights" in entry and _asked(row) == SCRATCH:
+    if "weights" in entry and row.start == SCRATCH:
         raise VSRError(
             f"{row.chosen.row} builds on the pretrained part {part}, and so cannot begin "
             "with random weights: remove `start`, or leave that method out."

@@ -136,9 +136,7 @@ def _reported(cell: Cell, stages: int) -> dict[str, Any]:
 
 
 def _record(root: Path, network: str) -> Record:
-    """The record of a network; empty if the workspace has not pulled it."""
-    folder = root / layout.TRAINED / network
-    return saved_network.read(folder) if (folder / saved_network.RECORD).is_file() else {}
+    return saved_network.read_if_pulled(root / layout.TRAINED / network)
 
 
 def _shown_part(record: Record) -> Record:

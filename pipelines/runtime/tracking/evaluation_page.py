@@ -6,7 +6,6 @@ just a row of small crops with links beside it. The large crops and the notes ar
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Mapping, Sequence
 from html import escape as html_escape
 from pathlib import Path
@@ -22,6 +21,7 @@ from pipelines.runtime.tracking.links import Links
 from pipelines.runtime.tracking.membership import Changes, changed
 from pipelines.runtime.tracking.origins import Origin
 from pipelines.runtime.tracking.stage_runs import DESCRIPTION, EVALUATIONS
+from pipelines.support.disk import digests
 
 _LARGE_CROPS, _SMALL_CROPS, _NOTES = "crop.png", "crop_small.png", "notes.md"
 
@@ -86,7 +86,7 @@ def _log_crops(run: tracking.Run, tags: Mapping[str, str], cell: Cell) -> Change
 def _log_notes(run: tracking.Run, tags: Mapping[str, str], cell: Cell, origin: Origin) -> Changes:
     """Log a result's notes and its gain from neighbours, if they changed; return its tags."""
     notes = _notes(cell, origin)
-    notes_hash = hashlib.sha256(notes.encode()).hexdigest()[:16] if notes else None
+    notes_hash = digests.of_text(notes)[:16] if notes else None
     if notes and tags.get(_NOTES_HASH) != notes_hash:
         with TemporaryDirectory() as temporary:
             Path(temporary, _NOTES).write_text(notes, encoding="utf-8")

@@ -65,5 +65,4 @@ def of_results(
 
 
 def _record(name: str) -> Record:
-    folder = workspace() / layout.TRAINED / name
-    return saved_network.read(folder) if (folder / saved_network.RECORD).is_file() else {}
+    return saved_network.read_if_pulled(workspace() / layout.TRAINED / name)

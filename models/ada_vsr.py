@@ -24,12 +24,13 @@ from torch import Tensor, nn
 
 from models.ada_ssr import AdaSSR
 from models.ada_tsr import AdaTSR
+from models.common.priming import Primed, edge_filters
 from models.common.registry import Network, check_positive, create, register
 from models.common.weights import compared, shipped
 
 
 @register("ada_vsr")
-class AdaVSR(Network):
+class AdaVSR(Network, Primed):
     """×4 spatial and ×2 temporal super-resolution of clips with at least two frames.
 
     Args:
@@ -68,6 +69,10 @@ class AdaVSR(Network):
         assert isinstance(last, nn.Module)
         return last
 
+    def prime(self) -> None:
+        first = self.ssr.get_parameter("conv_first.weight")
+        first.copy_(edge_filters(len(first), gain=0.8))
+
     def forward(self, clip: Tensor) -> Tensor:
         """Restore a clip of at least two frames, at twice its frame rate.
 
@@ -97,5 +102,11 @@ WEIGHTS = shipped(
     "ada_vsr_compared",
     "bd1f2091dec72f749b29a47f126d777243112edefbcb4ade154ad706efe5be07",
     options={"blocks": 10, "channels": 16, "tsr_blocks": 2, "tsr_channels": 16},
+    adaptation=_ADAPTATION,
+)
+WEIGHTS |= compared(
+    "ada_vsr_compared_v2",
+    "8ec79bd161bc0552e2fc33b66c36d6dd00106223a5f4e960333d7c4b712f223b",
+    options={"blocks": 6, "channels": 24, "tsr_blocks": 2, "tsr_channels": 32},
     adaptation=_ADAPTATION,
 )

@@ -141,3 +141,8 @@ WEIGHTS = {
     "bc320819614e4294450695804230e38ebc650eac9172063c6c436e717c6705bb",
     options={"base": "bicubic", "blocks": 6, "channels": 16, "flow": "dis", "upsample_channels": 8},
 )
+WEIGHTS |= compared(
+    "basicvsr_compared_v2",
+    "4d785995fc03270bf93f7cc18394cd9d69f476f98816ffcff348b0ba6a5b3e68",
+    options={"base": "bicubic", "blocks": 3, "channels": 32, "flow": "dis", "upsample_channels": 8},
+)

@@ -101,3 +101,8 @@ WEIGHTS = (
         },
     )
 )
+WEIGHTS |= compared(
+    "basicvsr_plusplus_dcgu_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options={**WEIGHTS["basicvsr_plusplus_dcgu_compared"].options, "channels": 16, "hidden": 32},
+)

@@ -30,3 +30,16 @@ WEIGHTS = shipped(
         "levels": 3,
     },
 )
+WEIGHTS |= compared(
+    "dap_64_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options={
+        "aided": True,
+        "base": "bicubic",
+        "blocks": 2,
+        "channels": 48,
+        "encoder_channels": 16,
+        "levels": 2,
+        "samples": 3,
+    },
+)

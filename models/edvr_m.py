@@ -67,3 +67,8 @@ WEIGHTS = {
         "upsample_channels": 8,
     },
 )
+WEIGHTS |= compared(
+    "edvr_m_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options={**WEIGHTS["edvr_m_compared"].options, "channels": 24},
+)

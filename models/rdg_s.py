@@ -47,3 +47,9 @@ WEIGHTS = {
     options={"base": "bicubic", "channels": 8, "surfaces": False, "variant": "paper"},
     prior={"backend": "dis"},
 )
+WEIGHTS |= compared(
+    "rdg_s_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options={"base": "bicubic", "surfaces": False, "variant": "paper"},
+    prior={"backend": "dis"},
+)

@@ -93,3 +93,9 @@ WEIGHTS = compared(
     },
     prior={"backend": "dis"},
 )
+WEIGHTS |= compared(
+    "sdatc_mini_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options=WEIGHTS["sdatc_mini_compared"].options,
+    prior={"backend": "dis"},
+)

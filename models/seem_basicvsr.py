@@ -178,3 +178,9 @@ WEIGHTS = compared(
     },
     prior={"backend": "felzenszwalb"},
 )
+WEIGHTS |= compared(
+    "seem_basicvsr_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options={**WEIGHTS["seem_basicvsr_compared"].options, "blocks": 3, "channels": 32},
+    prior={"backend": "felzenszwalb"},
+)

@@ -245,3 +245,8 @@ WEIGHTS = compared(
         "vae_channels": [8, 8, 16],
     },
 )
+WEIGHTS |= compared(
+    "star_mini_compared_v2",
+    "0000000000000000000000000000000000000000000000000000000000000000",
+    options=WEIGHTS["star_mini_compared"].options,
+)

@@ -145,6 +145,13 @@ realworld_image_x4:             # Real-ESRGAN: the same for single images, with 
               - {share: 0.8, steps: [{op: blur, shares: {sinc: 1}, smallest: 7, largest: 21, cutoff: {low: 1.047198, high: 3.141593}}]}
           - *image_jpeg
       - {share: 0.5, steps: [*image_jpeg, *fit, *image_ringing]}
+mostly_bi_x4:                   # one of the default comparison's degradations for each clip; its initial checkpoints learn this
+  - op: choice
+    of:
+      - {share: 0.7, steps: [{op: bicubic, scale: 4}]}
+      - {share: 0.1, steps: [{op: gaussian, sigma: 1.6, scale: 4, convention: basicvsr}]}
+      - {share: 0.1, steps: [*aniso]}
+      - {share: 0.1, steps: [{op: bicubic, scale: 4}, {op: x264, crf: 25, preset: medium}]}
 mixed_x4:                       # from clean to ruined, one kind for each clip
   - op: choice
     of:

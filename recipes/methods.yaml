@@ -88,8 +88,8 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
   small_tuned:
     options: *small_edvr
     training: &small_edvr_tuned {<<: *small_edvr_training, iterations: 500}
-  # The profiles `compared` are the small size of a comparison, whose budget replaces their steps and samples. The study
-  # `initial_checkpoints` chose their learning rates, and trains their shipped weights.
+  # The profiles `compared_v2` are the small size of a comparison, whose budget replaces their steps and samples. The study
+  # `initial_checkpoints` chose their learning rates, and trains their shipped weights. Those without `_v2` are of `generation: 1`.
   compared:
     options: {channels: 16, extraction_blocks: 1, reconstruction_blocks: 2, groups: 1, upsample_channels: 8, base: bicubic}
     training: &compared
@@ -110,6 +110,12 @@ edvr_m:                         # CVPRW 2019. `published` starts from `without_t
       validate_every: 500
       seed: 0
       ema: null
+  compared_v2:
+    options: {channels: 24, extraction_blocks: 1, reconstruction_blocks: 2, groups: 1, upsample_channels: 8, base: bicubic}
+    training:                   # at the full learning rate, Muon lets the offsets drift out of the frame
+      <<: *compared
+      rate: 1.5e-3
+      groups: [{prefix: conv_last., rate: 0.5, frozen: 0}, {prefix: "*.conv_offset.", rate: 0.1, frozen: 0}]
 
 edvr_l:                         # twice as wide and four times as deep
   without_tsa:
@@ -227,6 +233,9 @@ basicvsr:                       # CVPR 2021
   compared:
     options: &compared_basicvsr {channels: 16, blocks: 6, upsample_channels: 8, base: bicubic, flow: dis}
     training: {<<: *compared, rate: 4.0e-3}
+  compared_v2:
+    options: &compared_basicvsr_v2 {<<: *compared_basicvsr, channels: 32, blocks: 3}
+    training: &compared_recurrent {<<: *compared, rate: 1.5e-3, groups: [{prefix: conv_last., rate: 0.3, frozen: 0}]}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
@@ -410,6 +419,9 @@ seem_basicvsr:
   compared:
     options: {<<: *compared_basicvsr, aided: true}
     training: {<<: *compared, rate: 4.0e-3}
+  compared_v2:
+    options: {<<: *compared_basicvsr_v2, aided: true}
+    training: {<<: *compared_recurrent, rate: 1.5e-3}
   claims_zeroed:
     options: {<<: *claims_basicvsr, aided: true, zeroed: true}
     training: *claims_seem
@@ -505,6 +517,9 @@ basicvsr_plusplus_dcgu:
   compared:
     options: {<<: *claims_dcgu_v2, channels: 12, blocks: 1, outer_blocks: 1, hidden: 16}
     training: {<<: *compared, rate: 4.0e-3}
+  compared_v2:
+    options: {<<: *claims_dcgu_v2, blocks: 1, outer_blocks: 1}
+    training: {<<: *compared, rate: 1.5e-3}
   context_bicubic:              # DCGU, Table 4
     options: {<<: *dcgu, context: bicubic}
     training: *published_any_scale_plusplus
@@ -661,7 +676,10 @@ dap_64:                         # WACV 2023; the authors published no code, so s
     training: *claims_dap_training
   compared:
     options: {<<: *claims_dap, encoder_channels: 8, blocks: 2}
-    training: {<<: *compared, rate: 4.0e-3, losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]}
+    training: &compared_dap {<<: *compared, rate: 4.0e-3, losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]}
+  compared_v2:
+    options: {<<: *claims_dap, channels: 48, blocks: 2, levels: 2, samples: 3}
+    training: {<<: *compared_dap, rate: 1.5e-3, groups: [{prefix: head_img., rate: 0.3, frozen: 0}]}
 dap_128:
   published:
     as_published: true
@@ -700,10 +718,13 @@ rdg_s:
     training: *claims_rdg
   compared:                     # as `video`
     options: {<<: *claims_rdg_s, channels: 8, surfaces: false}
-    training:
+    training: &compared_rdg
       <<: *compared
       rate: 4.0e-3
       losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 1, squared: true}]
+  compared_v2:
+    options: {<<: *claims_rdg_s, surfaces: false}
+    training: {<<: *compared_rdg, rate: 1.5e-3, groups: [{prefix: UpSample., rate: 0.2, frozen: 0}]}
 
 sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps
   denoiser:                     # starts from Stable Diffusion 2.1
@@ -852,10 +873,16 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
       losses: [{kind: own, weight: 0.05, of: residual}, {kind: l1, weight: 1, of: cleaned}]
   compared:                     # starts from `compared_denoiser`
     options: {<<: *compared_sdatc, stage: decoder}
-    training:
+    training: &compared_decoder
       <<: *compared_denoiser
       groups: [*rest, *capm, *stam, {prefix: cfw., rate: 1, frozen: 0}]
       losses: [{kind: l1, weight: 1}, {kind: frame_difference, weight: 0.5}]
+  compared_denoiser_v2:
+    options: *compared_sdatc
+    training: {<<: *compared_denoiser, rate: 1.5e-3}
+  compared_v2:
+    options: {<<: *compared_sdatc, stage: decoder}
+    training: {<<: *compared_decoder, rate: 1.5e-3}
 star_mini:                      # arXiv:2501.02976
   small:
     training:
@@ -880,14 +907,17 @@ star_mini:                      # arXiv:2501.02976
     options: {<<: *claims_star, frequency: none}
     training: {<<: *claims_star_training, losses: [*star_residual]}
   compared:
-    options: {channels: [12, 12], attention: [false, false], head: 12, vae_channels: [8, 8, 16], groups: 4, steps: 2, frequency: decoded,
-              hint: bicubic, trailing: true, aided: true}
-    training:
+    options: &compared_star {channels: [12, 12], attention: [false, false], head: 12, vae_channels: [8, 8, 16], groups: 4, steps: 2,
+                             frequency: decoded, hint: bicubic, trailing: true, aided: true}
+    training: &compared_star_training
       <<: *compared
       initial: default
       rate: 4.0e-3
       groups: [{prefix: vae., rate: 0, frozen: 0}]
       losses: [*star_residual, {kind: own, weight: 100, of: frequency}]
+  compared_v2:
+    options: *compared_star
+    training: {<<: *compared_star_training, rate: 1.5e-3}
 
 # Degraded in the training step by `realworld_x4` and `realworld_image_x4`. Their steps are repeated here, because a training depends only on its own recipe.
 
@@ -1254,7 +1284,11 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
   claims_10_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 10}}
   compared:                     # stage 2 and, when restoring, stage 3
     options: {<<: *claims_ada, blocks: 10}
-    training: {<<: *compared, rate: 4.0e-3, losses: *ada_losses, drop_frames: true, meta: {steps: 2, rate: 0.01, order: 1}}
+    training: &compared_ada {<<: *compared, rate: 4.0e-3, losses: *ada_losses, drop_frames: true, meta: {steps: 2, rate: 0.01, order: 1}}
+    adaptation: *ada_adapts
+  compared_v2:
+    options: {tsr_channels: 32, tsr_blocks: 2, channels: 24, blocks: 6}
+    training: {<<: *compared_ada, rate: 1.5e-3, groups: [{prefix: ssr.conv_last., rate: 0.3, frozen: 0}]}
     adaptation: *ada_adapts
 zooming_slowmo:                 # CVPR 2020: clips of seven frames, of which the network gets four
   published:

@@ -23,6 +23,6 @@ comparisons:
     methods: [dcgu, seem, dap, rdg, ada_vsr, sdatc, star, basicvsr, edvr]
     corpus: parallax
     degradations: [bi_x4, bd_x4, aniso_x4, crf25_x4, bi_x4_t2]
-    training: {iterations: 50}    # the default is 150
+    training: {iterations: 30}    # the default is 150
     validations: 4                # the default is 8
     references: [bicubic, lite_clean]

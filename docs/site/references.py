@@ -238,7 +238,8 @@ def weights() -> Iterator[str]:
         ("name", "for", "trained on", "study", "experiment", "reproduced"),
         (
             (f"`{name}`", ours.purpose, registry.find(name).trained_on or "")
-            + (f"`{ours.study}`", f"`{ours.experiment}`", "yes" if ours.exact else "no")
+            + (f"`{ours.study}`" + (f" of {ours.release}" if ours.release else ""),)
+            + (f"`{ours.experiment}`", "yes" if ours.exact else "no")
             for name, ours in catalogue.SHIPPED.items()
         ),
     )

@@ -13,6 +13,7 @@ from torch import Tensor, nn
 
 from models.backbones.recurrent import RecurrentFeatures
 from models.common.blocks import ConvResidualBlocks, concatenate, count_blocks, leaky_relu
+from models.common.priming import Primed, set_memory
 from models.common.registry import Options, check_positive
 from models.common.threads import run_both
 from models.common.warp import flow_warp
@@ -27,7 +28,7 @@ W). Returns the features to propagate and the features to fuse, (N, channels, H,
 """
 
 
-class BasicVSRFeatures(RecurrentFeatures):
+class BasicVSRFeatures(RecurrentFeatures, Primed):
     """Bidirectional recurrent features.
 
     Args:
@@ -47,6 +48,10 @@ class BasicVSRFeatures(RecurrentFeatures):
         self.backward_trunk = ConvResidualBlocks(channels + 3, channels, blocks)
         self.forward_trunk = ConvResidualBlocks(channels + 3, channels, blocks)
         self.fusion = nn.Conv2d(2 * channels, channels, 1)
+
+    def prime(self) -> None:
+        for trunk in self.backward_trunk, self.forward_trunk:
+            set_memory(trunk.get_parameter("main.0.weight"))
 
     def features(
         self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range

@@ -21,6 +21,7 @@ from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, base_upsampler, bilinear
 from models.common.blocks import LEAK, RESIDUAL_GAIN, concatenate, leaky_relu
 from models.common.near_base import OwnInitialisation
+from models.common.priming import Primed, set_edges, set_memory
 from models.common.registry import check_booleans, check_positive
 from models.common.warp import flow_warp
 from models.common.zero_init import zero_init
@@ -166,7 +167,7 @@ class IMDB(nn.Module, OwnInitialisation):
         return x + self.c5(torch.cat([*distilled, self.c4(rest)], dim=1))
 
 
-class DAP(OnlineNetwork, OwnInitialisation):
+class DAP(OnlineNetwork, OwnInitialisation, Primed):
     """×4 online super-resolution.
 
     The recurrent state consists of the previous frame's feature pyramid, which is thus computed
@@ -286,6 +287,16 @@ class DAP(OnlineNetwork, OwnInitialisation):
         nn.init.dirac_(self.head_h.weight)
         for predictor in self.off:
             _cost_volume(cast(nn.Conv2d, cast(nn.Sequential, predictor)[0]).weight)
+
+    def prime(self) -> None:
+        """Also gather the samples, whose mean would blur the hidden state."""
+        set_memory(self.body_in.weight)
+        set_edges(self.enc.first.weight)
+        for layer in (*self.enc.blocks[0].children(), *self.enc.merges):
+            if isinstance(layer, nn.Conv2d):
+                nn.init.dirac_(layer.weight)
+        if self.off:
+            self.off.get_parameter("0.4.bias").copy_(-0.8 * self.initial_offsets.flatten())
 
     def step(self, frame: Tensor, state: State | None) -> tuple[Tensor, State]:
         """See `OnlineNetwork`."""

@@ -25,6 +25,7 @@ from models.common.blocks import (
 )
 from models.common.deform import PREDICTED_CHANNELS, GuidedDeformConv
 from models.common.near_base import OwnInitialisation
+from models.common.priming import Primed, set_edges
 from models.common.registry import Options, check_booleans, check_positive
 
 MULTIPLE = 4
@@ -242,7 +243,7 @@ class PlainFusion(nn.Conv2d):
         return super().forward(aligned.flatten(1, 2))
 
 
-class EDVR(EDVRFeatures, SubPixelNetwork):
+class EDVR(EDVRFeatures, SubPixelNetwork, Primed):
     """×4 super-resolution of the centre frame of a window. The defaults are those of EDVR-M.
 
     Args:
@@ -288,6 +289,14 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
         self.lookahead = frames // 2
         self.reconstruction = residual_blocks(channels, reconstruction_blocks)
         self.add_upsampler(channels, upsample_channels, base)
+
+    def prime(self) -> None:
+        set_edges(self.conv_first.weight, gain=0.6)
+        for layer in self.pcd_align.feat_conv.values():
+            nn.init.dirac_(layer.get_parameter("weight"))
+        for layer in self.pcd_align.modules():
+            if isinstance(layer, GuidedDeformConv):
+                nn.init.dirac_(layer.weight).mul_(2)  # the modulations start at 1/2
 
     def forward(self, clip: Tensor) -> Tensor:
         """Restore the centre frame.

@@ -21,6 +21,7 @@ from models.common.base import add_base, optional_base_upsampler
 from models.common.blocks import add_skip
 from models.common.near_base import OwnInitialisation
 from models.common.pooling import energy
+from models.common.priming import Primed, edge_filters
 from models.common.priors import check_prior
 from models.common.registry import Options, check_booleans, check_positive, unknown_name
 from models.common.warp import flow_warp
@@ -287,7 +288,7 @@ class Upsampling(nn.Module):
         return self.conv(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False))
 
 
-class RDG(OnlineNetwork):
+class RDG(OnlineNetwork, Primed):
     """×4 online super-resolution guided by G-buffers.
 
     The recurrent state consists of the outputs of the three decoder layers for the previous frame,
@@ -359,6 +360,13 @@ class RDG(OnlineNetwork):
     def last(self) -> nn.Module:
         """The output layer."""
         return self.UpSample[0]
+
+    def prime(self) -> None:
+        """Also open the skip connections, without which the finest decoder sees no fine detail."""
+        first = self.first_conv.weight
+        first.copy_(edge_filters(len(first), gain=1.5))  # GELU is linear for small values
+        for alpha in self.skip_alphas:
+            alpha.fill_(1)
 
     def forward(
         self,

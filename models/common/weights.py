@@ -78,8 +78,8 @@ def shipped(
 
 def compared(name: str, sha256: str, **known: Any) -> dict[str, Published]:
     """The entry of `WEIGHTS` for the shipped weights that small comparisons start from."""
-    trained_on = "collage_compared/aniso_x4+bd_x4+bi_x4+crf25_x4"
-    return shipped(name, sha256, trained_on, "docs/comparisons.md", **known)
+    learnt = "mostly_bi_x4" if name.endswith("_v2") else "aniso_x4+bd_x4+bi_x4+crf25_x4"
+    return shipped(name, sha256, f"collage_compared/{learnt}", "docs/comparisons.md", **known)
 
 
 def openmmlab(folder: str, file: str, source: str, **known: Any) -> Published:

@@ -133,7 +133,7 @@ def _overview() -> Iterator[str]:
     compared = [name for name, use in shipped_rows.items() if use == catalogue.FOR_COMPARISONS]
     for name in compared:
         del shipped_rows[name]
-    shipped_rows[f"…_compared ({len(compared)})"] = catalogue.FOR_COMPARISONS
+    shipped_rows[f"…_compared_v2 ({len(compared)})"] = catalogue.FOR_COMPARISONS
     by_purpose: dict[str, list[str]] = {}
     for network, purpose in catalogue.PURPOSES.items():
         first, *others = (

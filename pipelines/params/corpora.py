@@ -122,13 +122,16 @@ class Collage(Embedded):
     It is quick to generate in the quantity that training needs. `soft` is the fraction of clips
     that are blurred as a whole, as by a cheap lens. `restless` is the fraction with fast, non-rigid
     motion, like that of people and hand-held cameras. `edited` is the fraction with fades,
-    dissolves, titles, held frames or pans over still images. All are 0 by default.
+    dissolves, titles, held frames or pans over still images. `crisp` is the fraction that is
+    instead sharp, finely textured and slow, from which a network learns soonest to use neighbouring
+    frames. All are 0 by default.
     """
 
     kind: Literal["collage"]
     soft: Annotated[float, Field(ge=0, le=1)] | None = optional()
     restless: Annotated[float, Field(ge=0, le=1)] | None = optional()
     edited: Annotated[float, Field(ge=0, le=1)] | None = optional()
+    crisp: Annotated[float, Field(ge=0, le=1)] | None = optional()
 
 
 class WithSide(Captioned):

@@ -135,11 +135,13 @@ class Training(BaseTraining, Losses):
 
     inherits: str | None = Field(default=None, exclude=True)
     """Another recipe, as `METHOD.PROFILE`, whose keys apply unless this one sets them."""
-    initial: Literal["default", "near_base"]
+    initial: Literal["default", "near_base", "primed"]
     """How to initialise weights that do not come from the initial checkpoint. `default` is the
     network's own scheme. With `near_base`, which suits short runs, its layer `last` starts at zero,
     so that it first outputs the upscaled clip; a network without `last` keeps its own scheme. In
-    your own networks, layers that the constructor sets or `groups` freezes keep their weights."""
+    your own networks, layers that the constructor sets or `groups` freezes keep their weights.
+    `primed` is `near_base`, but Ada-VSR, BasicVSR, DAP, EDVR, RDG and networks that build on them
+    also begin with edge filters, from which they learn sooner."""
     groups: list[ParameterGroup] = []
     """Parts of the network that have their own learning rate, or are frozen at first. If several
     prefixes match a parameter, the longest wins. Parameters in no group train from the first step

@@ -48,7 +48,7 @@ class _Sizing:
 
 _SIZINGS = {
     "small": _Sizing(
-        excerpts=32,
+        excerpts=16,
         frames=7,
         sides="height: 256, width: 384",
         tested=0.3,

@@ -9,6 +9,7 @@ from pathlib import Path
 import torch
 
 from models import Network
+from models.common.priming import Primed
 from models.common.registry import is_foreign
 from pipelines import networks
 from pipelines.clips.store import Store
@@ -173,9 +174,9 @@ def _initialise(
     with recorded_draws() as draws:
         created = networks.restorer(networks.create(network, **options))
     notes = []
-    if training.initial == "near_base":
+    if training.initial != "default":
         if output_layer(created) is None:
-            unmet = "its recipe has `initial: near_base`, but it has no layer `last`"
+            unmet = f"its recipe has `initial: {training.initial}`, but it has no layer `last`"
             notes.append(Note(f"{unmet}, so it began with its own initialisation"))
         elif is_foreign(created):
             frozen = tuple(
@@ -188,6 +189,9 @@ def _initialise(
                 )
         else:
             initialise_near_base(created)
+            if training.initial == "primed" and isinstance(created, Primed):
+                with torch.no_grad():
+                    created.prime()
     if start is not None:
         begin_with(created, start, strict)
         notes = []  # the note of `begin_with` says where the weights come from

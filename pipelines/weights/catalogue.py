@@ -21,19 +21,22 @@ class Shipped:
     """Weights of this project: their purpose, and the `experiment` of the `study` that trains them.
 
     `exact` says that `dvc repro` has given the bytes of the file. The others came from the same
-    recipe, but from an earlier release or a run outside DVC.
+    recipe, but from an earlier release or a run outside DVC. `release` is the last one whose study
+    trains them, if today's trains others.
     """
 
     purpose: str
     study: str
     experiment: str
     exact: bool = False
+    release: str | None = None
 
     @property
     def command(self) -> str:
         """The shell command that trains them, into `data/trained/<experiment>` of a new workspace."""
         start = f"vsr init {self.study} --study {self.study} && cd {self.study}"
-        return f"{start} && dvc repro train@{self.experiment}"
+        remark = f"  # with release {self.release}" if self.release else ""
+        return f"{start} && dvc repro train@{self.experiment}{remark}"
 
 
 SHIPPED = {
@@ -72,9 +75,10 @@ SHIPPED = {
     "sdatc_lite": Shipped("compressed video, with added grain", "shipped", "sdatc_lite_1"),
     "star_lite": Shipped("real-world video, with added grain", "shipped", "star_lite_2"),
     **{
-        method.small.weights: Shipped(FOR_COMPARISONS, "initial_checkpoints", f"initial_{word}")
+        name: Shipped(FOR_COMPARISONS, "initial_checkpoints", f"initial_{word}", release=release)
+        for generation, release in ((2, None), (1, "0.11"))
         for word, method in table().methods.items()
-        if method.small.weights
+        if (name := method.small.of_generation(generation).weights)
     },
 }
 """The shipped weights by name, the most useful first."""

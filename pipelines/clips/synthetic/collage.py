@@ -48,6 +48,11 @@ _STILL = 0.1
 Recurrent networks that were trained without such clips diverge on long static shots.
 """
 
+_CRISP_SPEEDS = (0.8, 4.0)
+"""The range of a crisp clip's speed, in pixels per frame: up to one pixel after downscaling by 4."""
+_CRISP_ZOOM = 0.55
+"""The factor on the size of a crisp clip's textures, which then alias more when downscaled."""
+
 # A larger cache, because a split has more textures than a scene of `parallax`.
 _load = lru_cache(maxsize=128)(textures.load.__wrapped__)
 
@@ -105,22 +110,26 @@ def render(spec: Collage, name: str, split: Split) -> Iterator[dict[str, np.ndar
 def _footage(spec: Collage, name: str, split: Split) -> Iterator[np.ndarray]:
     """Yield a clip's frames before editing, (H, W, 3) uint8."""
     rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode())])
-    # A second generator, so that `soft` and `restless` leave the clips that they do not select
-    # unchanged.
+    # Further generators, so that `soft`, `restless` and `crisp` leave the clips that they do not
+    # select unchanged.
     variety = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 1])
     soft, restless = variety.random(2) < (spec.soft or 0, spec.restless or 0)
-    speed = _log_uniform(rng, *((2, 14) if restless else (0.3, 8)))
+    speeds = (2.0, 14.0) if restless else (0.3, 8.0)
+    crispness = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 3])
+    if crisp := crispness.random() < (spec.crisp or 0):
+        soft, restless, speeds = False, False, _CRISP_SPEEDS
+    speed = _log_uniform(rng, *speeds)
     still = rng.random() < _STILL
-    layers = [_layer(rng, spec, split, 0 if still else speed, opaque=True)]
+    layers = [_layer(rng, spec, split, 0 if still else speed, crisp, opaque=True)]
     layers += [
-        _layer(rng, spec, split, speed * _log_uniform(rng, 0.3, 2), opaque=False)
+        _layer(rng, spec, split, speed * _log_uniform(rng, 0.3, 2), crisp, opaque=False)
         for _ in range(rng.integers(0, 3))
     ]
     if restless:
         layers = [_add_deformation(variety, layer) for layer in layers]
     exposure = (
         np.linspace(0, rng.uniform(0.2, 0.6), 3)
-        if rng.random() < (0.5 if restless else 0.25)
+        if rng.random() < (0.5 if restless else 0.25) and not crisp
         else np.zeros(1)
     )
     grain = _log_uniform(rng, 0.3, 2.5) * (0.5 if soft else 1)
@@ -147,14 +156,14 @@ def _composite(layers: list[_Layer], time: float, pixels: np.ndarray) -> np.ndar
 
 
 def _layer(
-    rng: np.random.Generator, spec: Collage, split: Split, speed: float, opaque: bool
+    rng: np.random.Generator, spec: Collage, split: Split, speed: float, crisp: bool, opaque: bool
 ) -> _Layer:
     """Draw a random textured layer that moves by about `speed` pixels per frame."""
-    colours = _texture(rng, spec.seed, split)
+    colours = _texture(rng, spec.seed, split, _CRISP_ZOOM if crisp else 1)
     height, width = colours.shape[:2]
     opacity = np.ones((height, width), np.float32) if opaque else _silhouette(rng, height, width)
     texture = np.dstack([colours, opacity])
-    if rng.random() < 0.25:  # out of focus
+    if rng.random() < 0.25 and not crisp:  # out of focus
         texture = cv2.GaussianBlur(texture, (0, 0), _log_uniform(rng, 0.5, 2))
     steps = spec.frames + 1
     heading = rng.uniform(0, 2 * np.pi) if rng.random() < 0.7 else rng.normal(0, 0.05)
@@ -194,10 +203,10 @@ def _add_deformation(rng: np.random.Generator, layer: _Layer) -> _Layer:
     return replace(layer, bends=layer.bends + bends, pace=rng.uniform(0.3, 1.2))
 
 
-def _texture(rng: np.random.Generator, seed: int, split: Split) -> np.ndarray:
+def _texture(rng: np.random.Generator, seed: int, split: Split, size: float) -> np.ndarray:
     """Draw a random texture of random size and colours: (h, w, 3) float32 from 0 to 255.
 
-    One texel corresponds to one pixel of a frame.
+    One texel corresponds to one pixel of a frame. `size` is a factor on the size of its details.
     """
     kind = rng.choice(list(_SHARES), p=list(_SHARES.values()))
     if kind == "pattern":
@@ -209,6 +218,7 @@ def _texture(rng: np.random.Generator, seed: int, split: Split) -> np.ndarray:
         image, zoom = _photograph(rng, seed, split), _log_uniform(rng, 0.5, 1.4)
     else:
         image, zoom = _dead_leaves(rng, _photograph(rng, seed, split)), _log_uniform(rng, 0.4, 0.7)
+    zoom *= size
     aspect = _log_uniform(rng, 0.85, 1.18)
     interpolation = cv2.INTER_AREA if zoom < 1 else cv2.INTER_CUBIC
     colours = cv2.resize(

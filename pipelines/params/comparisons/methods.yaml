@@ -76,7 +76,7 @@ data_sets:
 # The default `tune` of such a network. It is the search that chose the learning rates of the shipped networks, in
 # studies/initial_checkpoints.yaml. The published networks have the learning rates of their papers.
 searches:
-  small: {rate: [1.0e-3, 2.0e-3, 4.0e-3]}
+  small: {rate: [1.0e-3, 2.5e-3, 6.0e-3, 1.5e-2]}
 
 # An entry of the same name under `priors` in params.yaml replaces one of these.
 priors:
@@ -99,27 +99,27 @@ parts:
 methods:
   dcgu:
     title: DCGU
-    small: {stages: [{method: basicvsr_plusplus_dcgu, profile: compared}], weights: basicvsr_plusplus_dcgu_compared}
+    small: {stages: [{method: basicvsr_plusplus_dcgu, profile: compared_v2}], weights: basicvsr_plusplus_dcgu_compared_v2}
     published: {stages: [{method: basicvsr_plusplus_dcgu, profile: published}], parts: [spynet]}
   seem:
     title: SEEM
-    small: {stages: [{method: seem_basicvsr, profile: compared}], prior: [sam], weights: seem_basicvsr_compared}
+    small: {stages: [{method: seem_basicvsr, profile: compared_v2}], prior: [sam], weights: seem_basicvsr_compared_v2}
     published:                  # the shares are those of the paper's steps
       stages: [{method: basicvsr, profile: published, share: 0.75}, {method: seem_basicvsr, profile: published, share: 0.25}]
       prior: [sam]
       parts: [spynet]
   dap:
     title: DAP
-    small: {stages: [{method: dap_64, profile: compared}], weights: dap_64_compared}
+    small: {stages: [{method: dap_64, profile: compared_v2}], weights: dap_64_compared_v2}
     published: {stages: [{method: dap_128, profile: published}]}
   rdg:
     title: RDG
     note: motion from optical flow, no G-buffers
-    small: {stages: [{method: rdg_s, profile: compared}], prior: [raft], weights: rdg_s_compared}
+    small: {stages: [{method: rdg_s, profile: compared_v2}], prior: [raft], weights: rdg_s_compared_v2}
     published: {stages: [{method: rdg, profile: video}], prior: [raft]}
   ada_vsr:
     title: Ada-VSR
-    small: {stages: [{method: ada_vsr, profile: compared}], weights: ada_vsr_compared}
+    small: {stages: [{method: ada_vsr, profile: compared_v2}], weights: ada_vsr_compared_v2}
     published:
       stages:
         - {method: ada_ssr, profile: published, share: 0.6}
@@ -128,10 +128,10 @@ methods:
   sdatc:
     title: SDATC
     small:
-      stages: [{method: sdatc_mini, profile: compared_denoiser, share: 0.8}, {method: sdatc_mini, profile: compared, share: 0.2}]
+      stages: [{method: sdatc_mini, profile: compared_denoiser_v2, share: 0.8}, {method: sdatc_mini, profile: compared_v2, share: 0.2}]
       prior: [raft]
       parts: [small_autoencoder]
-      weights: sdatc_mini_compared
+      weights: sdatc_mini_compared_v2
     published:
       stages: [{method: sdatc, profile: denoiser, share: 0.5}, {method: sdatc, profile: published, share: 0.5, from_latents: true}]
       prior: [raft]
@@ -139,18 +139,18 @@ methods:
       own_budget: [batch, crop, clip_length, keep, upright]    # its paper gives no steps, so those of its recipes are ours
   star:
     title: STAR
-    small: {stages: [{method: star_mini, profile: compared}], parts: [small_autoencoder], weights: star_mini_compared}
+    small: {stages: [{method: star_mini, profile: compared_v2}], parts: [small_autoencoder], weights: star_mini_compared_v2}
     published:
       stages: [{method: star, profile: published}]
       parts: [venhancer]
       own_budget: [batch, clip_length, keep, upright]          # its paper gives no size of crops
   basicvsr:
     title: BasicVSR
-    small: {stages: [{method: basicvsr, profile: compared}], weights: basicvsr_compared}
+    small: {stages: [{method: basicvsr, profile: compared_v2}], weights: basicvsr_compared_v2}
     published: {stages: [{method: basicvsr, profile: published}], parts: [spynet]}
   edvr:
     title: EDVR
-    small: {stages: [{method: edvr_m, profile: compared, keeps: [clip_length]}], weights: edvr_m_compared}
+    small: {stages: [{method: edvr_m, profile: compared_v2, keeps: [clip_length]}], weights: edvr_m_compared_v2}
     published:
       stages: [{method: edvr_l, profile: without_tsa, share: 0.5, keeps: [clip_length]}, {method: edvr_l, profile: published, share: 0.5, keeps: [clip_length]}]
 
@@ -174,7 +174,7 @@ networks:
   seem_basicvsr:
     small: {stages: [{method: seem_basicvsr, profile: small}], prior: [sam]}
   rdg_s:
-    small: {stages: [{method: rdg_s, profile: compared}], prior: [raft]}
+    small: {stages: [{method: rdg_s, profile: compared_v2}], prior: [raft]}
     published: {stages: [{method: rdg_s, profile: video}], prior: [raft]}
   sdatc_mini:
     small:

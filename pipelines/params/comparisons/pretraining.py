@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any
 
 from pipelines.params import yaml_files
-from pipelines.params.comparisons import pairs, starts, tuning
+from pipelines.params.comparisons import starts, tuning
 from pipelines.params.comparisons.rows import Row
 from pipelines.params.comparisons.schema import Comparison
 from pipelines.params.comparisons.table import table
@@ -34,7 +34,7 @@ def add(row: Row) -> list[str]:
             f"{row.chosen.row}: only the small networks are pretrained alike: remove its `start`."
         )
     in_study = _in_study(row)
-    ((learnt, _),) = pairs.networks_to_train(in_study.comparison, row.generated)
+    learnt = [_degradation(row, name) for name in in_study.comparison.degradations]
     row.generated.degradations += learnt
     trainings, name = Trainings(in_study, learnt), starts.pretrained(row)
     points = tuning.add(trainings, name)
@@ -46,6 +46,14 @@ def add(row: Row) -> list[str]:
 @cache
 def _study() -> dict[str, Any]:
     return yaml_files.read(_STUDY)
+
+
+def _degradation(row: Row, name: str) -> str:
+    """Add a recipe of the package if the workspace lacks it, and return its name."""
+    if name in row.generated.written.recipes:
+        return name
+    shipped = yaml_files.read(checkout.SHIPPED / "recipes" / "degradations.yaml")
+    return row.generated.add("recipes", name, shipped[name])
 
 
 def _in_study(row: Row) -> Row:

@@ -39,11 +39,10 @@ def baseline(name: str) -> dict[str, Any] | None:
     It is None if the name does not begin with that of a method. The stage `check` finds out whether
     there are such weights, because that imports PyTorch.
     """
-    for known in table().methods.values():
-        if known.small.weights == name:
-            last = known.small.stages[-1]
-            prior = {"prior": known.small.prior[0]} if known.small.prior else {}
-            return {"method": last.method, "profile": last.profile, "weights": name, **prior}
+    if needs := table().by_shipped_weights.get(name):
+        last = needs.stages[-1]
+        prior = {"prior": needs.prior[0]} if needs.prior else {}
+        return {"method": last.method, "profile": last.profile, "weights": name, **prior}
     shipped = shipped_methods()
     methods = [method for method in shipped if f"{name}_".startswith(f"{method}_")]
     if not methods:

@@ -85,7 +85,7 @@ class Row:
         word, profile = self.chosen.method, self.chosen.profile
         if word in table().methods and profile is None:
             needs: Needs = getattr(table().methods[word], self.comparison.size)
-            return needs
+            return needs.of_generation(self.comparison.generation)
         if self.generated.written.methods.get(word):
             return self._needs_of_network()
         own = [file.stem for file in (self.root / checkout.NETWORKS).glob("[!_]*.py")]
@@ -111,7 +111,8 @@ class Row:
             if comparison.size == "published" and comparison.conventions and not is_from_scratch:
                 parts = networks.parts_of(chosen.method, profiles[name])
                 return needs.model_copy(update={"parts": parts})
-        return needs
+            return needs
+        return needs.of_generation(comparison.generation)
 
     def _on_data_set(self, stage: Stage, keeps_profile: bool) -> Stage:
         """A stage as its paper trains it on the only corpus, if it has a profile for that."""

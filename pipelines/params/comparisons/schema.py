@@ -124,6 +124,9 @@ class Comparison(Strict):
     size: Size = "small"
     """`small` networks train on a CPU. `published` gives the papers' networks with their
     pretrained parts, for GPUs."""
+    generation: Literal[1, 2] = 2
+    """Which small networks and shipped weights the nine methods have. Those of generation 1 gain
+    almost nothing from neighbouring frames."""
     corpus: OneOrMore
     """A corpus, or several. The methods are trained on the training clips of all of them, and
     tested on the test clips of each."""

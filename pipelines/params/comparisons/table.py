@@ -50,6 +50,17 @@ class Needs(Strict):
     own_budget: list[str] = []
     keeps_profiles: bool = False
 
+    def of_generation(self, generation: int) -> Needs:
+        """The same with the profiles and weights of a `generation`. The first's names lack `_v2`."""
+        if generation > 1:
+            return self
+        stages = [
+            stage.model_copy(update={"profile": stage.profile.removesuffix("_v2")})
+            for stage in self.stages
+        ]
+        weights = self.weights and self.weights.removesuffix("_v2")
+        return self.model_copy(update={"stages": stages, "weights": weights})
+
 
 class Method(Strict):
     """A paper's method. `note` says how it differs on ordinary video."""
@@ -91,6 +102,13 @@ class Table(Strict):
     methods: dict[str, Method]
     networks: dict[str, dict[Size, Needs]]
     references: dict[str, dict[str, Any]]
+
+    @property
+    def by_shipped_weights(self) -> dict[str, Needs]:
+        """The needs of the small methods of every generation, by the name of their weights."""
+        small = [method.small for method in self.methods.values()]
+        every = [needs.of_generation(generation) for generation in (2, 1) for needs in small]
+        return {needs.weights: needs for needs in every if needs.weights}
 
 
 @cache

@@ -176,6 +176,9 @@ class Trainings:
         if self._has_published_recipe(stage):
             keys = adjustments.for_budget(self._recipe(stage), keys) | keys
         keys |= {**replaced, "iterations": end - first}
+        match keys.get("periods"):
+            case [dict() as only] if len(row.needs.stages) > 1:  # each stage has its own cosine
+                keys["periods"] = [only | {"iterations": end - first}]
         if first:
             keys["samples_after"] = first
         if profile.training is None:

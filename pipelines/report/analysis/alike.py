@@ -174,7 +174,7 @@ def _keys(entry: BaseModel, but: set[str]) -> dict[str, object]:
 
 def _initial_checkpoint(params: Params, budget: Budget) -> str:
     """Say by their weights or their training what a network's stages begin with."""
-    shipped = {method.small.weights for method in table().methods.values()}
+    shipped = table().by_shipped_weights
     parts = set()
     for name in budget.starts:
         if name in params.pretrainings:

@@ -22,13 +22,15 @@ class _Default:
     """What a key of a comparison meant before the release `changed_in`.
 
     `matters` takes the params and the name of a comparison, and says whether today's value would
-    change any of its trainings.
+    change any of its trainings. With `only_if_begun`, today's value is so much better that a
+    comparison keeps the former one only if it would lose work.
     """
 
     changed_in: str
     key: str
     former: object
     matters: Callable[[Params, str], bool] = lambda loaded, comparison: True
+    only_if_begun: bool = False
 
 
 def _is_searched_unasked(loaded: Params, comparison: str) -> bool:
@@ -37,20 +39,17 @@ def _is_searched_unasked(loaded: Params, comparison: str) -> bool:
     return is_searched and not loaded.comparisons[comparison].grid
 
 
-def _without_conventions(root: Path, texts: Mapping[Path, str]) -> Params:
-    """The params as 0.11 expanded them, as far as `conventions` decides that."""
+def _with_default(root: Path, texts: Mapping[Path, str], default: _Default) -> Params:
+    """The params as they are expanded if every comparison has a former default."""
     values = yaml_editor.values_of(texts[PARAMS])
     for comparison in values["comparisons"].values():
-        comparison["conventions"] = False
+        comparison[default.key] = default.former
     text = yaml_editor.with_values(texts[PARAMS], values)
     return yaml_editor.check(root, {**texts, PARAMS: text})
 
 
 def _loses_work(former: Params, loaded: Params, comparison: str, begun: Collection[str]) -> bool:
-    """Whether a comparison has `begun` to train, and today's params train or test it otherwise.
-
-    One that has not begun gets the conventions, without which the published size costs far more.
-    """
+    """Whether a comparison has `begun` to train, and today's params train or test it otherwise."""
     rows = [place for place in former.compared.values() if place.comparison == comparison]
     names = [name for row in rows for name in row.stages]
     if {StageName(stage).key for stage in begun}.isdisjoint(names):
@@ -68,6 +67,8 @@ def _loses_work(former: Params, loaded: Params, comparison: str, begun: Collecti
 _DEFAULTS = (
     _Default("0.12", "validations", 2),
     _Default("0.12", "tune", False, _is_searched_unasked),
+    _Default("0.12", "conventions", False, only_if_begun=True),
+    _Default("0.12", "generation", 1, only_if_begun=True),
 )
 
 
@@ -91,17 +92,20 @@ def pin(
     if not values.get("comparisons"):
         return texts[PARAMS], []
     loaded = yaml_editor.check(root, texts)
-    unconventional = _without_conventions(root, texts) if begun else loaded
 
-    def loses_work(loaded: Params, comparison: str) -> bool:
-        return _loses_work(unconventional, loaded, comparison, begun)
+    def matters(default: _Default, comparison: str) -> bool:
+        if not default.only_if_begun:
+            return default.matters(loaded, comparison)
+        return bool(begun) and _loses_work(
+            _with_default(root, texts, default), loaded, comparison, begun
+        )
 
     lines = []
     for name, comparison in values["comparisons"].items():
-        for default in (*_DEFAULTS, _Default("0.12", "conventions", False, loses_work)):
+        for default in _DEFAULTS:
             has_changed = releases.precedes(release, default.changed_in)
             is_pinned = comparison.get(default.key) == default.former
-            if has_changed and not is_pinned and default.matters(loaded, name):
+            if has_changed and not is_pinned and matters(default, name):
                 comparison[default.key] = default.former
                 lines.append(
                     f"{PARAMS}: comparisons.{name} gets `{default.key}: "

@@ -55,6 +55,13 @@ def test_each_method_brings_its_priors_and_pretrained_parts(tmp_path):
     assert made.starts[made.experiments["papers_sdatc_stage1"].start].network == "pipeline"
 
 
+def test_one_period_of_the_learning_rate_spans_each_stage(tmp_path):
+    budget = {"iterations": 100, "periods": [{"iterations": 100, "weight": 0.25}]}
+    made = params.load(choices.put(tmp_path, study(methods=["sdatc"], training=budget)))
+    periods = [made.profile_of(name).training.periods for name in made.experiments]
+    assert [(each.iterations, each.weight) for (each,) in periods] == [(80, 0.25), (20, 0.25)]
+
+
 def test_the_papers_recipes_stay_as_published(tmp_path):
     made = loaded(tmp_path, size="published", training="papers", degradations=["bi_x4"])
     assert made.profile_of("papers_basicvsr") == made.methods["basicvsr"]["published"]
@@ -101,7 +108,7 @@ def test_generated_params_have_the_settings_of_written_ones(tmp_path):
     entry = cells["experiments"]["papers_dap"]
     (profile,) = cells["methods"]["dap_64"].values()
     code = {"data/code/stages/train.json": ""}
-    copied = {"experiments.papers_dap": entry, "methods.dap_64.compared@papers_dap": profile}
+    copied = {"experiments.papers_dap": entry, "methods.dap_64.compared_v2@papers_dap": profile}
     written = {
         "params.yaml": {"experiments.mine": entry},
         "recipes/methods.yaml": {"dap_64.mine": profile},

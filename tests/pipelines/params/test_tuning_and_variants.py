@@ -39,11 +39,10 @@ def load(root, entries=None, **keys):
     (root / "networks/mine.py").touch()
     tree = shared()
     comparison = {"methods": ["mine"], "corpus": "own", "degradations": ["bi_x4"]} | keys
-    recipes = ("bi_x4", "bd_x4", *INITIAL["comparisons"]["initial"]["degradations"])
     own = {
         "comparisons": {"papers": comparison},
         "methods": {"bicubic": tree["methods"]["bicubic"]},
-        "recipes": {name: tree["recipes"][name] for name in recipes},
+        "recipes": {name: tree["recipes"][name] for name in ("bi_x4", "bd_x4")},
     }
     return params.load(choices.put(root, tree | own | (entries or {})))
 
@@ -110,7 +109,7 @@ def test_by_default_only_a_network_without_a_rate_gets_the_shipped_search(
 
 
 @pytest.mark.parametrize(
-    ("held_out", "points"), [({"test": 1}, 0), ({"test": 1, "validation": 1}, 3)]
+    ("held_out", "points"), [({"test": 1}, 0), ({"test": 1, "validation": 1}, 4)]
 )
 def test_a_search_that_nobody_asked_for_holds_out_no_clips(held_out, points, tmp_path):
     corpora = {"own": {"kind": "frames", "source": "own", "split": "train", "hold_out": held_out}}
@@ -201,7 +200,8 @@ def test_a_row_has_its_own_initial_checkpoint(tmp_path):
     made = load(tmp_path, methods=rows, start="scratch")
     a, b, c, d = (made.experiments[name].start for name in made.compared)
     assert (a, c) == ("scratch", "papers_a")
-    assert (made.starts[b].weights, made.starts[d].weights) == ("dap_64_compared", "dap_64_collage")
+    assert made.starts[b].weights == "dap_64_compared_v2"
+    assert made.starts[d].weights == "dap_64_collage"
 
 
 def test_options_that_the_shipped_weights_do_not_fit_are_refused_before_any_work(tmp_path):
@@ -218,7 +218,9 @@ def test_one_word_gives_the_pretraining_of_the_shipped_weights(word, tmp_path):
         text = json.dumps(controls.settings(loaded, name), sort_keys=True)
         return text.replace("pretraining_", "")
 
-    shipped = recipe(load(tmp_path, INITIAL), f"initial_{word}")
+    with_recipe = INITIAL | {"recipes": shared()["recipes"]}
+    shipped = recipe(load(tmp_path, with_recipe), f"initial_{word}")
+    # This workspace lacks the study's degradation, as one does that an earlier release made.
     rows = ["dap", *({"method": each, "start": "pretrained"} for each in (word, "mine"))]
     made = load(tmp_path, methods=rows)
     assert recipe(made, made.compared[f"papers_{word}"].pretrained) == shipped

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import pytest
 import torch
+from torch.nn import functional as F
 
 import models
+from models.common import priming
+from models.common.blocks import LEAK
 from pipelines.clips.store import Store
 from pipelines.support.errors import VSRError
 from pipelines.training.starts.flow import flow_task
 from pipelines.training.starts.initial import initialise_near_base
-from pipelines.training.tasks import restoration_task
+from pipelines.training.tasks import initial_network, restoration_task
+from tests.support import choices
 from tests.support.moving import schedule, training
 from tests.support.states import equal as same_state
 
@@ -35,6 +39,33 @@ def test_initial_weights_are_near_the_base(hr: Store, lr: Store) -> None:
     plain = models.create("basicvsr", **options)
     published = restoration_task("basicvsr", options, training(), hr.path, lr.path).network
     assert same_state(dict(plain.state_dict()), dict(published.state_dict()))
+
+
+@pytest.mark.parametrize("name", ["basicvsr", "dap_64", "edvr_m", "rdg_s", "ada_vsr"])
+def test_a_primed_network_begins_at_its_base_with_other_weights(name: str) -> None:
+    options = choices.shipped()["methods"][name]["compared_v2"]["options"]
+    near, primed = (
+        initial_network(name, options, training(initial=initial), None)
+        for initial in ("near_base", "primed")
+    )
+    assert not primed.last.weight.any()
+    assert not same_state(dict(near.state_dict()), dict(primed.state_dict()))
+
+
+def test_a_primed_recurrent_layer_ignores_brightness_and_averages_edges_over_time() -> None:
+    weight, frame = torch.empty(8, 11, 3, 3), torch.rand(1, 3, 8, 8)
+    priming.set_memory(weight)
+
+    def response(steps: int, frame: torch.Tensor) -> torch.Tensor:
+        state = torch.zeros(1, 8, 8, 8)
+        for _ in range(steps):
+            state = F.leaky_relu(F.conv2d(torch.cat([frame, state], 1), weight, padding=1), LEAK)
+        return (state[0, :4] - state[0, 4:])[:, 1:-1, 1:-1]
+
+    first, third = response(1, frame), response(3, frame)
+    torch.testing.assert_close(response(1, frame + 0.3), first, atol=1e-4, rtol=0)
+    series = 1 + priming.MEMORY + priming.MEMORY**2
+    torch.testing.assert_close(third, torch.cat([series * first[:2], first[2:]]), atol=1e-4, rtol=0)
 
 
 OPTIONS = {

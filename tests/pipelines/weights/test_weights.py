@@ -392,8 +392,8 @@ def test_published_weights_are_declared_validly() -> None:
         corpus, _, degradation = known.trained_on.partition("/")
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
-        elif name.endswith("_compared"):
-            assert (name, corpus) == (f"{network.name}_compared", "collage_compared")
+        elif name.removesuffix("_v2") == f"{network.name}_compared":
+            assert corpus == "collage_compared"
         elif found.shipped and "lite" not in name:
             assert (name.removesuffix("_v2"), corpus) in (
                 (f"{network.name}_collage", "collage_short"),
@@ -489,6 +489,8 @@ def test_shipped_weights_name_the_experiment_that_trains_them(vsr, name) -> None
     study = studies.shipped()[shipped.study].tree
     if "comparisons" in study:
         text = creation.params_of([shipped.study]).text
+        if shipped.release:
+            text = text.replace("    start: scratch", "    generation: 1\n    start: scratch")
         loaded = yaml_editor.check(params.ROOT, {Path("params.yaml"): text})
         trained = loaded.experiments[shipped.experiment]
         assert trained.method == find(name).network

@@ -45,7 +45,7 @@ def test_no_photograph_is_in_two_splits_of_the_embedded_corpora():
     assert not any(first & second for first, second in combinations(used.values(), 2))
 
 
-def test_soft_clips_have_less_detail_and_restless_ones_more_motion():
+def test_soft_and_crisp_clips_differ_in_detail_and_restless_ones_in_motion():
     def mean_difference(axis, **shares):
         clips = rendered(spec(clips={"train": 8}, **shares))
         return np.mean(
@@ -53,5 +53,7 @@ def test_soft_clips_have_less_detail_and_restless_ones_more_motion():
         )
 
     assert mean_difference(2, soft=1) < 0.7 * mean_difference(2)
+    assert mean_difference(2, crisp=1) > 1.2 * mean_difference(2)
+    assert mean_difference(2, crisp=1, soft=1, restless=1) > 1.2 * mean_difference(2)
     assert mean_difference(0, restless=1) > 1.2 * mean_difference(0)
-    assert mean_difference(0, soft=0, restless=0) == mean_difference(0)
+    assert mean_difference(0, soft=0, restless=0, crisp=0) == mean_difference(0)

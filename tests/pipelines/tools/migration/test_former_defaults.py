@@ -25,7 +25,7 @@ def test_an_own_method_stays_untuned_and_each_stage_is_validated_twice(tmp_path)
     assert former_defaults.pin(tmp_path, {PARAMS: text}, "0.11") == (text, [])
 
 
-def test_only_a_comparison_that_would_lose_work_does_without_the_conventions(tmp_path):
+def test_only_a_comparison_that_would_lose_work_keeps_its_conventions_and_networks(tmp_path):
     tree = study(methods=["rdg", "sdatc"], size="published")
     tree["methods"] = {"bicubic": tree["methods"]["bicubic"]}
     comparisons = tree["comparisons"]
@@ -36,6 +36,9 @@ def test_only_a_comparison_that_would_lose_work_does_without_the_conventions(tmp
     file.write_text(former_defaults.pin(tmp_path, {PARAMS: file.read_text()}, "0.11", begun)[0])
     made = params.load(file)
     assert [name for name, each in made.comparisons.items() if not each.conventions] == ["papers"]
+    assert [name for name, each in made.comparisons.items() if each.generation == 1] == ["small"]
+    assert made.experiments["small_rdg"].profile == "compared"
+    assert made.starts[made.experiments["small_rdg"].start].weights == "rdg_s_compared"
     decoder = made.profile_of("papers_sdatc").training
     assert (decoder.iterations, decoder.batch, decoder.precision) == (150_000, 8, "float32")
     assert made.experiments["papers_sdatc"].start == "papers_sdatc_stage1"

@@ -106,7 +106,7 @@ WEIGHTS = shipped(
 )
 WEIGHTS |= compared(
     "ada_vsr_compared_v2",
-    "8ec79bd161bc0552e2fc33b66c36d6dd00106223a5f4e960333d7c4b712f223b",
+    "aeab8c51d85c056f4caf21c692aaa10c34ada347060f6e1091fa244920e5d1ec",
     options={"blocks": 6, "channels": 24, "tsr_blocks": 2, "tsr_channels": 32},
     adaptation=_ADAPTATION,
 )

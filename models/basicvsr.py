@@ -143,6 +143,6 @@ WEIGHTS = {
 )
 WEIGHTS |= compared(
     "basicvsr_compared_v2",
-    "4d785995fc03270bf93f7cc18394cd9d69f476f98816ffcff348b0ba6a5b3e68",
+    "19073a2108b45f11205e7b6f9b1b3b530884cc0826dbbc23dcdf528a9b005f63",
     options={"base": "bicubic", "blocks": 3, "channels": 32, "flow": "dis", "upsample_channels": 8},
 )

@@ -103,6 +103,6 @@ WEIGHTS = (
 )
 WEIGHTS |= compared(
     "basicvsr_plusplus_dcgu_compared_v2",
-    "0000000000000000000000000000000000000000000000000000000000000000",
+    "d3202d64a4db0c5c18d31218782d25a7aedc4b0602a002767547be5b48f6df1c",
     options={**WEIGHTS["basicvsr_plusplus_dcgu_compared"].options, "channels": 16, "hidden": 32},
 )

@@ -32,7 +32,7 @@ WEIGHTS = shipped(
 )
 WEIGHTS |= compared(
     "dap_64_compared_v2",
-    "0000000000000000000000000000000000000000000000000000000000000000",
+    "82bb73c1e9bbc70856feabcb9bc71a092075192ff939eddba5531d83d991ffdd",
     options={
         "aided": True,
         "base": "bicubic",

@@ -69,6 +69,6 @@ WEIGHTS = {
 )
 WEIGHTS |= compared(
     "edvr_m_compared_v2",
-    "0000000000000000000000000000000000000000000000000000000000000000",
+    "346accfaa26b79dc16a2f745627c084b89b896149a466d98616bd7537cd6d595",
     options={**WEIGHTS["edvr_m_compared"].options, "channels": 24},
 )

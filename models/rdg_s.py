@@ -49,7 +49,7 @@ WEIGHTS = {
 )
 WEIGHTS |= compared(
     "rdg_s_compared_v2",
-    "0000000000000000000000000000000000000000000000000000000000000000",
+    "de4f03d15696e7239bb91a62d3cb416602508e8b36df76d00d8d6260cfe82f67",
     options={"base": "bicubic", "surfaces": False, "variant": "paper"},
     prior={"backend": "dis"},
 )

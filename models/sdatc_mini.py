@@ -95,7 +95,7 @@ WEIGHTS = compared(
 )
 WEIGHTS |= compared(
     "sdatc_mini_compared_v2",
-    "0000000000000000000000000000000000000000000000000000000000000000",
+    "dee460e11c69dfeaa5de74749ed8c8f62488b2b15bab253ff3a62cb9e278de37",
     options=WEIGHTS["sdatc_mini_compared"].options,
     prior={"backend": "dis"},
 )

@@ -145,4 +145,5 @@ WEIGHTS |= compared(
     "basicvsr_compared_v2",
     "19073a2108b45f11205e7b6f9b1b3b530884cc0826dbbc23dcdf528a9b005f63",
     options={"base": "bicubic", "blocks": 3, "channels": 32, "flow": "dis", "upsample_channels": 8},
+    window=10,
 )

@@ -247,6 +247,6 @@ WEIGHTS = compared(
 )
 WEIGHTS |= compared(
     "star_mini_compared_v2",
-    "0000000000000000000000000000000000000000000000000000000000000000",
+    "703b3aa0bc509eb1fcc0a0d154045ae400fdb8a4c9f4982ac52f59eb816def86",
     options=WEIGHTS["star_mini_compared"].options,
 )

@@ -10,6 +10,16 @@ from typing import Any
 SHIPPED = "models/shipped/"
 """The folder, below that of the packages, with this project's own weights."""
 
+DIS = {"backend": "dis", "preset": "medium", "enlarge": 4}
+FELZENSZWALB = {
+    "backend": "felzenszwalb",
+    "scale": 60,
+    "sigma": 0.6,
+    "min_size": 24,
+    "max_masks": 64,
+}
+"""The priors with which the weights of `compared` were trained."""
+
 
 @dataclass(frozen=True)
 class Published:

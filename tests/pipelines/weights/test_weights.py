@@ -18,6 +18,8 @@ import torch
 import models
 from models.common.weights import prefix
 from pipelines import params, weights
+from pipelines.params import prior_presets
+from pipelines.params.comparisons.table import table
 from pipelines.report.papers import published
 from pipelines.report.papers.citations import TEST_SETS
 from pipelines.support.disk import downloads
@@ -498,6 +500,13 @@ def test_shipped_weights_name_the_experiment_that_trains_them(vsr, name) -> None
     else:
         assert study["experiments"][shipped.experiment]["method"] == find(name).network
     assert f"dvc repro train@{shipped.experiment}" in vsr("weights", name).out
+
+
+def test_weights_for_comparisons_name_the_whole_prior_that_trained_them() -> None:
+    presets = studies.shipped()["initial_checkpoints"].tree["priors"]
+    for name, needs in table().by_shipped_weights.items():
+        priors = [prior_presets.expand(presets[each]) for each in needs.prior]
+        assert network_weights()[name].prior == next(iter(priors), None)
 
 
 def test_shared_raft(shared_weights: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,7 +25,7 @@ REPLACED = {
     "crf15_x4, crf25_x4, crf35_x4": "crf25_x4, crf35_x4",
     "bicubic, lite_clean": "bicubic",
     "iterations: 150": "iterations: 4",
-    "per_video: 3": "per_video: 1",
+    "per_video: 2": "per_video: 1",
     "    seeds: [0, 1, 2]": "    seeds: [0, 1]\n    training: {iterations: 4}",
     "[basicvsr, seem, mine,": "[mine,",
     "1.0e-3, 3.0e-3, 1.0e-2": "1.0e-3, 3.0e-3",

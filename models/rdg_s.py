@@ -9,7 +9,7 @@ from torch import Tensor
 
 from models.backbones import rdg
 from models.common.registry import Options, register
-from models.common.weights import DIS, Published, compared, measured, shipped
+from models.common.weights import Published, compared, measured, shipped
 
 
 @register("rdg_s")
@@ -45,11 +45,11 @@ WEIGHTS = {
     "rdg_s_compared",
     "df5c733eb4dd953f6325c49431221166b4db3eef511d17a265f0a0dbf6f163a7",
     options={"base": "bicubic", "channels": 8, "surfaces": False, "variant": "paper"},
-    prior=DIS,
+    prior="dis",
 )
 WEIGHTS |= compared(
     "rdg_s_compared_v2",
     "de4f03d15696e7239bb91a62d3cb416602508e8b36df76d00d8d6260cfe82f67",
     options={"base": "bicubic", "surfaces": False, "variant": "paper"},
-    prior=DIS,
+    prior="dis",
 )

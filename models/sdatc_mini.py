@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from models.common.registry import register
-from models.common.weights import DIS, compared
+from models.common.weights import compared
 from models.sdatc import MODULES, SDATC
 
 
@@ -91,11 +91,11 @@ WEIGHTS = compared(
         "trailing": True,
         "vae_channels": [8, 8, 16],
     },
-    prior=DIS,
+    prior="dis",
 )
 WEIGHTS |= compared(
     "sdatc_mini_compared_v2",
     "dee460e11c69dfeaa5de74749ed8c8f62488b2b15bab253ff3a62cb9e278de37",
     options=WEIGHTS["sdatc_mini_compared"].options,
-    prior=DIS,
+    prior="dis",
 )

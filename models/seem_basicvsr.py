@@ -19,7 +19,7 @@ from models.common.blocks import run_in_batches
 from models.common.near_base import OwnInitialisation
 from models.common.priors import MASK_CHANNELS, check_prior
 from models.common.registry import check_booleans, register, unknown_name
-from models.common.weights import FELZENSZWALB, compared
+from models.common.weights import compared
 
 BRANCHES = {"both": ("backward", "forward"), "forward": ("forward",), "backward": ("backward",)}
 """The propagation directions that have SEEM, by the value of the option `branches`."""
@@ -176,11 +176,11 @@ WEIGHTS = compared(
         "flow": "dis",
         "upsample_channels": 8,
     },
-    prior=FELZENSZWALB,
+    prior="felzenszwalb",
 )
 WEIGHTS |= compared(
     "seem_basicvsr_compared_v2",
     "561ce55ec3b2e30a45720d3b316c5798be3cf62e869c2ecdfb419568ab131779",
     options={**WEIGHTS["seem_basicvsr_compared"].options, "blocks": 3, "channels": 32},
-    prior=FELZENSZWALB,
+    prior="felzenszwalb",
 )

@@ -10,16 +10,6 @@ from typing import Any
 SHIPPED = "models/shipped/"
 """The folder, below that of the packages, with this project's own weights."""
 
-DIS = {"backend": "dis", "preset": "medium", "enlarge": 4}
-FELZENSZWALB = {
-    "backend": "felzenszwalb",
-    "scale": 60,
-    "sigma": 0.6,
-    "min_size": 24,
-    "max_masks": 64,
-}
-"""The priors with which the weights of `compared` were trained."""
-
 
 @dataclass(frozen=True)
 class Published:
@@ -55,7 +45,7 @@ class Published:
     trained_on: str | None = None
     differs: str | None = None
     reported: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
-    prior: Mapping[str, object] | None = None
+    prior: Mapping[str, object] | str | None = None
     adaptation: Mapping[str, object] | None = None
     window: int | None = None
 

@@ -21,6 +21,7 @@ from models.common.weights import Published, trained_scales
 from pipelines.clips.corpora.source_clips import Frames
 from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
+from pipelines.params import prior_presets
 from pipelines.support.disk.digests import sha256
 from pipelines.support.errors import VSRError
 
@@ -115,7 +116,7 @@ def guiding(
     if name is None:
         if published and published.prior:
             schema = TypeAdapter[computed.Model](params.MaskModel | params.FlowModel)
-            model = schema.validate_python(published.prior)
+            model = schema.validate_python(prior_presets.expand(published.prior))
             return _in_turn([_computing(network, network.priors, "its prior", model, device)])
         was_computed = any(each["kind"] not in (params.RENDERED, params.GIVEN) for each in trained)
         if "motion" in network.priors and not was_computed:

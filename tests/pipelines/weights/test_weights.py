@@ -506,7 +506,7 @@ def test_weights_for_comparisons_name_the_whole_prior_that_trained_them() -> Non
     presets = studies.shipped()["initial_checkpoints"].tree["priors"]
     for name, needs in table().by_shipped_weights.items():
         priors = [prior_presets.expand(presets[each]) for each in needs.prior]
-        assert network_weights()[name].prior == next(iter(priors), None)
+        assert prior_presets.expand(network_weights()[name].prior) == next(iter(priors), None)
 
 
 def test_shared_raft(shared_weights: Path, monkeypatch: pytest.MonkeyPatch) -> None:

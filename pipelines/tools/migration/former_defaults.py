@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
+from functools import cache, partial
 from pathlib import Path
 
 from pipelines.graph.stage_name import StageName
@@ -92,13 +93,12 @@ def pin(
     if not values.get("comparisons"):
         return texts[PARAMS], []
     loaded = yaml_editor.check(root, texts)
+    expanded_with = cache(partial(_with_default, root, texts))
 
     def matters(default: _Default, comparison: str) -> bool:
         if not default.only_if_begun:
             return default.matters(loaded, comparison)
-        return bool(begun) and _loses_work(
-            _with_default(root, texts, default), loaded, comparison, begun
-        )
+        return bool(begun) and _loses_work(expanded_with(default), loaded, comparison, begun)
 
     lines = []
     for name, comparison in values["comparisons"].items():
